@@ -12,13 +12,16 @@ import {
   type RotationRequest,
   type RotationStatus,
 } from "@quorate/host/pki/rotation-requests";
-import { confirmPlan, printLine, sleep, stepLines } from "../command/confirmation.ts";
 import { CommandError, throwAsFailure } from "../command/errors.ts";
 import type { OptionValues } from "../command/option-parser.ts";
 import { onVoter } from "../connection/member-on-this-host.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";
 import { oldClientsLines, pinsLines, waitingText } from "./ca-rotation-text.ts";
 import { operatorName } from "./registry-client.ts";
+import { printLine } from "../command/output.ts";
+import { stepLines } from "../command/lines.ts";
+import { confirmPlan } from "../command/confirmation.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const REQUEST_TIMEOUT_MS = 30_000;
 const REPORT_TIMEOUT_MS = 8000;

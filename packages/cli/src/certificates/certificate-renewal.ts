@@ -9,7 +9,6 @@ import { expiresSoon } from "@quorate/health";
 import { requestRenewal } from "@quorate/host/pki/certificate-inspection";
 import { caCertificates, fromMsOf, signingCertificate, untilMsOf } from "@quorate/host/pki/local-ca";
 import { mayBeForged, storedListing } from "@quorate/host/pki/registry-view";
-import { confirmPlan, printLine, sleep, stepLines } from "../command/confirmation.ts";
 import { CommandError, throwAsFailure } from "../command/errors.ts";
 import type { OptionValues } from "../command/option-parser.ts";
 import { STATUS_TIMEOUTS } from "../connection/connection-options.ts";
@@ -20,6 +19,10 @@ import { clientFileRequestOf, newClientFile, replaceFile } from "./client-creden
 import { adviceFor, type PresentedCertificates, renewerOf, UPGRADE_ADVICE } from "./expiry-report.ts";
 import { revokedFileText } from "./issuance-report.ts";
 import { isOfLocalCluster, type LocalCa } from "./trust-check.ts";
+import { printLine } from "../command/output.ts";
+import { stepLines } from "../command/lines.ts";
+import { confirmPlan } from "../command/confirmation.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 /**
  * The timeout for a member's certificate renewal. It allows for a member whose certificate has already expired. Such a

@@ -11,7 +11,6 @@ import { certificatesInFile } from "@quorate/host/pki/certificate-inspection";
 import { directoryWithCa, hasMember, unreadableDirectory } from "@quorate/host/pki/local-ca";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import { isAcknowledged } from "@quorate/lifecycle/pki/registry-quorum";
-import { confirmPlan, printLine, sleep } from "../command/confirmation.ts";
 import { CommandError, UsageError } from "../command/errors.ts";
 import { type OptionValues, textOf } from "../command/option-parser.ts";
 import {
@@ -37,6 +36,9 @@ import {
 } from "./registry-client.ts";
 import { adviceAfter, confirmationReport, planLines } from "./revocation-report.ts";
 import type { Subject } from "./revocation-subject.ts";
+import { printLine } from "../command/output.ts";
+import { confirmPlan } from "../command/confirmation.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 /** After this command has revoked its own certificate: how long it waits for a member to reject that certificate. */
 const FIRST_REJECTION_TIMEOUT_MS = 30_000;

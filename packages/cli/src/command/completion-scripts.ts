@@ -9,6 +9,7 @@
 import { COMPLETION_REQUEST } from "../commands/table.ts";
 import type { Command } from "./command-tree.ts";
 import { flagError } from "./errors.ts";
+import { writeOut } from "./output.ts";
 
 /**
  * Creates the `completion` command. `path` is the command prefix: "quorate utl", or "etcdctl" if the program runs under
@@ -29,7 +30,7 @@ export function completion(path: string): Command {
       if (!shells.includes(shell!)) {
         throw flagError(`invalid argument ${JSON.stringify(shell)} for ${JSON.stringify(`${path} completion`)}`);
       }
-      process.stdout.write(SCRIPTS[shell!]!(program));
+      writeOut(SCRIPTS[shell!]!(program));
     },
   };
 }

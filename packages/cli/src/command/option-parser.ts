@@ -6,6 +6,7 @@
 import { parseArgs } from "node:util";
 import { UsageError } from "./errors.ts";
 import { type Flag, flagConsumedByNpmError } from "./flags.ts";
+import { writeOut } from "./output.ts";
 
 export interface Option {
   readonly type: "string" | "boolean";
@@ -50,7 +51,7 @@ export async function runSubcommand(command: Subcommand, args: readonly string[]
   const end = operands === "after-dashes" && args.includes("--") ? args.indexOf("--") : args.length;
   const { values, positionals } = parsed(args.slice(0, end), options, operands === undefined);
   if (values.help !== true) return command.run(values, [...positionals, ...args.slice(end + 1)]);
-  process.stdout.write(helpPageOf(command));
+  writeOut(helpPageOf(command));
   return 0;
 }
 

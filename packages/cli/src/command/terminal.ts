@@ -1,10 +1,38 @@
 /** Connects commands to the process's environment variables, stdin, stdout and stderr. */
 import { fchmodSync, fstatSync, readSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
-import type { CommandIo } from "../session/session.ts";
-import { sleepBriefly, writeAll } from "./blocking-io.ts";
+import { sleepBriefly } from "./output.ts";
+import type { Readable } from "node:stream";
+import type { MemoryWatch } from "../memory/memory-watch.ts";
+import type { Screen } from "./progress-bar.ts";
 import { CommandError } from "./errors.ts";
 import { escaped, losslessText } from "./go-formatting.ts";
+import { writeOut } from "./output.ts";
+import { writeErr } from "./output.ts";
+
+/** A command's environment variables, input and output. Tests and the playground supply their own. */
+export interface Terminal {
+  readonly environment: NodeJS.ProcessEnv;
+  readonly stdin: Readable;
+  /** True if a person reads stderr. Error messages are then followed by hints. */
+  readonly showsHints: boolean;
+  /**
+   * True if stdin, stdout and stderr are all a terminal. Notices are printed only in that case, because they would
+   * disturb a script.
+   */
+  readonly isInteractive: boolean;
+  /** True if stdout is a terminal that a person reads. Default: false. */
+  readonly isOutShown?: boolean;
+  /** Draws progress indicators on stderr. */
+  readonly progress: Screen;
+  /** Absent if the command does not own the process. */
+  readonly memory?: MemoryWatch | undefined;
+  /** Call before printing stored values. Makes a new file behind stdout private. Absent if stdout is not the process's. */
+  keepOutPrivate?(): void;
+  out(bytes: Uint8Array): void;
+  err(text: string): void;
+  askPassword(prompt: string): Promise<string>;
+}
 
 interface TerminalOptions {
   /** If true, errors are followed by hints. Default: only if stderr is a terminal. */
@@ -16,12 +44,10 @@ interface TerminalOptions {
   readonly isExact?: boolean;
   /** If true, stdin or stdout may be a key file, which a password prompt must stay out of. Default: false. */
   readonly carriesKeyFile?: boolean;
-  /** If true, the command goes on when the reader of stdout has closed the pipe. Default: it exits with 0. */
-  readonly outlivesReader?: boolean;
 }
 
-export function terminal(options: TerminalOptions = {}): CommandIo {
-  const { isExact = false, showsHints = isatty(2) && !isExact, carriesKeyFile, outlivesReader } = options;
+export function terminal(options: TerminalOptions = {}): Terminal {
+  const { isExact = false, showsHints = isatty(2) && !isExact, carriesKeyFile } = options;
   const [isOutShown, isErrShown] = [isatty(1) && !isExact, isatty(2) && !isExact];
   return {
     environment: process.env,
@@ -36,11 +62,11 @@ export function terminal(options: TerminalOptions = {}): CommandIo {
     progress: {
       columns: isatty(2) ? process.stderr.columns : null,
       // Not escaped: a progress bar needs the carriage return, which is escaped in all other output.
-      write: (text) => writeAll(2, Buffer.from(text)),
+      write: writeErr,
     },
     keepOutPrivate,
-    out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes, outlivesReader),
-    err: (text) => writeAll(2, Buffer.from(isErrShown ? escapeForTerminal(text) : text)),
+    out: (bytes) => writeOut(isOutShown ? escapeForTerminal(bytes) : bytes),
+    err: (text) => writeErr(isErrShown ? escapeForTerminal(text) : text),
     askPassword: carriesKeyFile ? askPasswordWithoutStdout : askPassword,
   };
 }

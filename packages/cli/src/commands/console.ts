@@ -1,7 +1,7 @@
 /** `quorate console`: serves a remote cluster's web console on this machine, to the user's browser alone. */
+import { once } from "node:events";
 import { TlsDialer } from "@quorate/client/machine";
 import { handleCommandCompletion } from "../command/completion.ts";
-import { printLine } from "../command/confirmation.ts";
 import { CommandError, UsageError } from "../command/errors.ts";
 import {
   completionFlagsOf,
@@ -21,6 +21,9 @@ import {
 } from "../connection/connection-options.ts";
 import { Failover, Unavailable } from "../console/failover.ts";
 import { ProxyServer } from "../console/proxy-server.ts";
+import { printLine } from "../command/output.ts";
+import { printWarning } from "../command/output.ts";
+import { stopSignal } from "../command/signals.ts";
 
 const { user: _user, password: _password, ...CERTIFICATE_OPTIONS } = CONNECTION_OPTIONS;
 const OPTIONS: OptionTable = {
@@ -50,7 +53,7 @@ export async function consoleCommand(args: readonly string[]): Promise<number> {
     return await runSubcommand(COMMAND, args);
   } catch (error) {
     if (!(error instanceof CommandError || error instanceof Unavailable)) throw error;
-    process.stderr.write(`quorate console: ${error.message}\n`);
+    printWarning(`quorate console: ${error.message}`);
     return error instanceof UsageError ? 2 : 1;
   }
 }
@@ -62,7 +65,7 @@ async function serve(values: OptionValues): Promise<number> {
   const cluster = new Failover({
     addresses: () => source?.file.endpoints.map((text) => addressOf(text, values)) ?? connection.addresses,
     dialer: new TlsDialer(() => tlsOptionsOf(values, connection)),
-    report: (sentence) => process.stderr.write(`quorate console: ${sentence}\n`),
+    report: (sentence) => printWarning(`quorate console: ${sentence}`),
   });
   const { endpoint } = await cluster.select();
   const server: ProxyServer = new ProxyServer(cluster, () =>
@@ -72,9 +75,7 @@ async function serve(values: OptionValues): Promise<number> {
     const cause = error.code === "EADDRINUSE" ? "is in use" : `cannot be used (${error.code})`;
     throw new CommandError(`port ${port} ${cause}; without --port, a free one is chosen`, { cause: error });
   });
-  const stopped = new Promise((resolve) => process.once("SIGINT", resolve).once("SIGTERM", resolve));
-  // A script that has read the link may close the pipe.
-  for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
+  const stopped = once(stopSignal(), "abort");
   printLine(`Connected to ${endpoint}. Open this link in your browser; it works once. Ctrl-C stops the console.`);
   printLine(server.link);
   await stopped;

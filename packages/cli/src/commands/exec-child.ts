@@ -13,6 +13,8 @@ import { isatty } from "node:tty";
 import { realTimers } from "@quorate/client/machine";
 import { reasonOf } from "../command/go-formatting.ts";
 import { ignoresHangup, withInheritedNohup } from "../command/launcher-environment.ts";
+import { printWarning } from "../command/output.ts";
+import { onSignals } from "../command/signals.ts";
 
 const FORWARDED_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
 /** The signals that the terminal sends to the whole foreground process group. */
@@ -40,9 +42,7 @@ export class ChildProgram {
   constructor(command: readonly string[], killAfterMs: number) {
     this.#command = command;
     this.#killAfterMs = killAfterMs;
-    for (const signal of FORWARDED_SIGNALS) {
-      if (signal !== "SIGHUP" || !ignoresHangup) process.on(signal, () => this.#forward(signal));
-    }
+    onSignals(FORWARDED_SIGNALS, (signal) => this.#forward(signal));
   }
 
   /** Aborts if a terminating signal arrives before the child has started. The reason is the signal's name. */
@@ -66,7 +66,7 @@ export class ChildProgram {
       child.once("error", (error: NodeJS.ErrnoException) => {
         orphanKiller.end(STAND_DOWN);
         const isMissing = error.code === "ENOENT";
-        process.stderr.write(`quorate exec: ${name}: ${isMissing ? "not found" : reasonOf(error)}\n`);
+        printWarning(`quorate exec: ${name}: ${isMissing ? "not found" : reasonOf(error)}`);
         resolve(isMissing ? NOT_FOUND : NOT_EXECUTABLE);
       });
       child.once("exit", (code, signal) => {

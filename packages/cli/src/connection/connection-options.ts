@@ -33,6 +33,7 @@ import {
   otherEndpointsOf,
 } from "./kubeadm/kubeadm-member.ts";
 import { DIRECTORY_DEFAULT } from "./suggested-commands.ts";
+import { writeErr } from "../command/output.ts";
 
 export const CONNECTION_OPTIONS: OptionTable = {
   "client-file": {
@@ -282,7 +283,7 @@ export function clientFileOf(values: OptionValues): ClientFileSource | null {
 
   const hasEndpointsFlag = textOf(values, "endpoints") !== undefined;
   const warning = hasEndpointsFlag ? null : endpointConflictWarning(choice, source.file.endpoints);
-  if (warning !== null) process.stderr.write(warning);
+  if (warning !== null) writeErr(warning);
   return source;
 }
 

@@ -25,6 +25,7 @@ import { couldNotLook, isDenial } from "@quorate/host/system/file-lookup";
 import { throwIfBroken } from "@quorate/platform";
 import { CommandError } from "../command/errors.ts";
 import type { MemberConfig } from "./cluster-config.ts";
+import { printWarning } from "../command/output.ts";
 
 // An ES import of node:http would load its lazy exports too, such as WebSocket, which slows down every start.
 const { createServer, request } = process.getBuiltinModule("node:http");
@@ -157,7 +158,7 @@ export async function optionalSupervisor(directory: string): Promise<ControlClie
     return await connectToSupervisor(directory, OPTIONAL_TIMEOUT_MS);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    process.stderr.write(`Warning: ${error.message}. Continuing without it.\n`);
+    printWarning(`Warning: ${error.message}. Continuing without it.`);
     return null;
   }
 }

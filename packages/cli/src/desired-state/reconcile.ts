@@ -6,7 +6,7 @@
  */
 import { methods } from "@quorate/client/cluster";
 import { printable } from "@quorate/platform/terminal-text";
-import { CONFIRMATION_FLAGS, confirmInSession } from "../command/confirmation.ts";
+import { CONFIRMATION_FLAGS } from "../command/confirmation.ts";
 import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../command/flags.ts";
 import type { Version } from "../history/external-sort.ts";
@@ -26,6 +26,7 @@ import { Tallies } from "./tallies.ts";
 import { type AtomicOutcome, guardOf, type WriteOutcome, writeAtomically } from "./transaction.ts";
 import { undoCommand, undoLines } from "./undo-command.ts";
 import { runWrites, type WriteRun } from "./write-run.ts";
+import { confirmPlan } from "../command/confirmation.ts";
 
 export const PLAN_FLAGS: readonly Flag[] = [
   ...CONFIRMATION_FLAGS,
@@ -169,7 +170,7 @@ function notAtomicText({ resumeHint }: Reconciliation): string {
 
 async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promise<void> {
   const { session, reader, output, resumeHint } = task;
-  await confirmInSession(session);
+  await confirmPlan(session.values, session.io);
 
   // Unlike the plan's revision, this one keeps what others have written during the question.
   const { revision } = await reader.header();

@@ -4,8 +4,8 @@ import { NoSpaceError } from "@quorate/client";
 import { type Cluster, methods, pause } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../command/errors.ts";
 import type { Output } from "../history/output-format.ts";
-import { StopRequest } from "./stop-request.ts";
 import type { Target } from "./transaction.ts";
+import { stopSignal } from "../command/signals.ts";
 
 export interface WriteRun extends Pick<Target, "settled"> {
   readonly cluster: Cluster;
@@ -28,7 +28,7 @@ const SLOW_LINK_BYTES_PER_MS = 32;
 export async function runWrites<Result>(run: WriteRun, write: (target: Target) => Promise<Result>): Promise<Result> {
   const { cluster, output, state, resumeHint } = run;
   const send = senderTo(cluster);
-  const stop = new StopRequest(output);
+  using stop = stopSignal({ memory: output.memory });
 
   try {
     const result = await write({
@@ -39,9 +39,9 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
       },
       pause: () => pause(cluster.platform.timers, PAUSE_MS),
       settled: run.settled,
-      isStopped: () => stop.isMade,
+      isStopped: () => stop.aborted,
     });
-    if (!stop.isMade) return result;
+    if (!stop.aborted) return result;
   } catch (error) {
     output.notice(`Stopped: ${state()}, and perhaps more whose responses were lost. ${resumeHint}`);
     if (!(error instanceof NoSpaceError)) throw error;
@@ -51,8 +51,6 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
         "`quorate snapshot save FILE`. `undelete` and `revert` read it with --from FILE",
     );
     throw new CommandError(error.message, { cause });
-  } finally {
-    stop.close();
   }
 
   output.notice(`Stopped: ${state()}. ${resumeHint}`);

@@ -11,13 +11,11 @@ import { Selection } from "@quorate/kubernetes/recovery/selection";
 import { rootOf } from "@quorate/kubernetes/recovery/storage-keys";
 import { checkStore, type Store } from "@quorate/kubernetes/recovery/store-check";
 import { printable } from "@quorate/platform/terminal-text";
-import { confirmInSession } from "../command/confirmation.ts";
 import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
 import { bytesOf } from "../command/input-parsing.ts";
 import { shellQuote } from "../connection/suggested-commands.ts";
 import { acceptsDoubts, failIfInDoubt, refuseIfInDoubt } from "../desired-state/doubts.ts";
-import { StopRequest } from "../desired-state/stop-request.ts";
 import { commandLineOf, type PrefixCommand } from "../desired-state/undo-command.ts";
 import { type HistoryReader, retryIfCompacted } from "../history/history-reader.ts";
 import { counted, type Output } from "../history/output-format.ts";
@@ -25,6 +23,8 @@ import type { Decoder } from "../object-decoding/object-decoder.ts";
 import { ENCRYPTION_FLAG } from "../object-decoding/object-flags.ts";
 import type { Session } from "../session/session.ts";
 import { type KubeContext, KubectlProxy, kubeContextOf } from "./kubectl-proxy.ts";
+import { stopSignal } from "../command/signals.ts";
+import { confirmPlan } from "../command/confirmation.ts";
 
 export interface KubectlRun {
   readonly session: Session;
@@ -176,7 +176,7 @@ async function isApproved({ session, output }: KubectlRun, { plan, doubts }: Pro
   }
 
   refuseIfInDoubt(values, doubts);
-  return confirmInSession(session);
+  return confirmPlan(session.values, session.io);
 }
 
 /** The first signal lets the step in flight finish. A second one terminates the process. */
@@ -206,13 +206,13 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
     output.notice(printable(`${place.path}: it is written without ${fields.join(", ")}, which its schema now lacks`));
   };
 
-  const stop = new StopRequest(output);
+  using stop = stopSignal({ memory: output.memory });
   try {
     await executePlan(steps, {
       api,
       store: storeOf(run),
       pause: () => pause(reader.cluster.platform.timers, PAUSE_MS),
-      isStopped: () => stop.isMade,
+      isStopped: () => stop.aborted,
       settled,
       dropped,
     });
@@ -220,8 +220,6 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
     output.notice(`Stopped after ${state()}, perhaps one more. ${resumeHint}`);
     output.lines(undoLines);
     throw error;
-  } finally {
-    stop.close();
   }
 
   // A step may fail after its first write.
@@ -232,7 +230,7 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
     throw new CommandError(`the API server has dropped fields of ${counted(partialCount, "object")}`);
   }
 
-  if (stop.isMade) {
+  if (stop.aborted) {
     output.notice(`Stopped. ${resumeHint}`);
     throw new CommandError("", { code: EXIT.interrupted });
   }

@@ -50,6 +50,7 @@ import { directoryFlag, ownCommand, shownDirectory } from "../connection/suggest
 import { counted } from "../history/output-format.ts";
 import { isAboutUnstoredChanges, MemberLogFilter } from "./member-log-filter.ts";
 import { listedAt, quarantine, slotsOf, withMember, withVacancy } from "./member-slots.ts";
+import { onSignals } from "../command/signals.ts";
 
 export interface ClusterSupervisorOptions {
   readonly config: ClusterConfig;
@@ -150,9 +151,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
 
   /** Runs the cluster. Resolves with the exit code when every member has exited. */
   async run(): Promise<number> {
-    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
-      if (signal !== "SIGHUP" || !ignoresHangup) process.on(signal, () => this.#onSignal(signal));
-    }
+    onSignals(["SIGINT", "SIGTERM", "SIGHUP"], (signal) => this.#onSignal(signal));
     // Standard output was closed (`| head`, a closed terminal), so the cluster is no longer needed.
     process.stdout.on("error", () => this.#stop());
     const { config, directory, serveFlags } = this.#options;

@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { clientFileIn } from "@quorate/client/client-file";
 import { type Change, type MemberState, planOf } from "@quorate/health";
 import { existsForThisUser } from "@quorate/host/system/file-lookup";
-import { printLine, sleep } from "../command/confirmation.ts";
 import { CommandError, UsageError } from "../command/errors.ts";
 import { type OptionValues, textOf } from "../command/option-parser.ts";
 import { lifetimeOf } from "../commands/cluster/invite.ts";
@@ -32,6 +31,9 @@ import {
 } from "../connection/suggested-commands.ts";
 import { ChangeExecutor, corruptIdsIn, type JoinStrategy, memberStatesIn } from "../membership/change-executor.ts";
 import { freeSlot, listedAt, QUARANTINE_DIRECTORY, quarantinedPaths, slotsOf, withVacancy } from "./member-slots.ts";
+import { printLine } from "../command/output.ts";
+import { writeErr } from "../command/output.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 export interface LocalChange {
   /** The names of the members that must be voters when the change is complete. */
@@ -156,10 +158,8 @@ function warnOfIgnoredVariables(values: OptionValues, config: ClusterConfig): vo
   if (clientFileIn() !== undefined) ignored.push("QUORATE_CLIENT_FILE");
   if (ignored.length === 0) return;
 
-  process.stderr.write(
-    `Warning: this command goes to the local cluster in ./${DIRECTORY_DEFAULT}, and ignores ${ignored.join(" and ")}. ` +
-      "Name the local cluster with --data-dir. For another, give remove, replace or resize --client-file or --endpoints.\n",
-  );
+  writeErr(`Warning: this command goes to the local cluster in ./${DIRECTORY_DEFAULT}, and ignores ${ignored.join(" and ")}. ` +
+      "Name the local cluster with --data-dir. For another, give remove, replace or resize --client-file or --endpoints.\n");
 }
 
 /**

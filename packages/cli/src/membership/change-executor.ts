@@ -33,7 +33,6 @@ import {
   stepText,
   witnessFindings,
 } from "@quorate/health";
-import { confirmPlan, printLine, sleep, stepLines } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
 import type { OptionValues } from "../command/option-parser.ts";
 import { type ConnectionOptions, STATUS_TIMEOUTS } from "../connection/connection-options.ts";
@@ -41,6 +40,10 @@ import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "..
 import { ownCommand } from "../connection/suggested-commands.ts";
 import { collectStatus, diagnoseStatus } from "../status/status-collector.ts";
 import type { StatusReport } from "../status/status-report.ts";
+import { printLine } from "../command/output.ts";
+import { stepLines } from "../command/lines.ts";
+import { confirmPlan } from "../command/confirmation.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 /** How long a removed voter that was running gets to confirm that it has deleted the CA key. */
 const KEY_DELETION_WAIT_MS = 10_000;

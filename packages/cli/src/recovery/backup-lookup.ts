@@ -8,9 +8,9 @@ import type { FileAddress } from "@quorate/backups/reading/backup-files";
 import { kindOf, openForReading, type ParsedSource, parseSource, savedDestination } from "@quorate/host/backups";
 import { exists } from "@quorate/host/system/file-lookup";
 import { placeOf } from "../backup/source-arguments.ts";
-import { printLine } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
 import { shellQuote } from "../connection/suggested-commands.ts";
+import { printLine } from "../command/output.ts";
 
 export interface BackupSearch {
   /** The value of --from, if given. */

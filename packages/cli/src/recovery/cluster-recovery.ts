@@ -24,7 +24,6 @@ import {
   rejectBetterMember,
 } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { wasUsedBetween } from "@quorate/lifecycle/disaster-recovery/witness-loss";
-import { printLine } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
 import { textOf } from "../command/option-parser.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";
@@ -33,6 +32,7 @@ import { newerDataLines, type OldCluster, optionalCatalog, provenanceWarnings } 
 import type { RecoveryContext } from "./recovery-context.ts";
 import { readBackup, readCopies, readObserver, scheduledBackupAt } from "./recovery-sources.ts";
 import { hasLeaderStill, rejectIfElectable, rejectIfStartable, voterStatesOf } from "./rescue-preconditions.ts";
+import { printLine } from "../command/output.ts";
 
 /**
  * `names` are the backup of a restore, or the further copies of a rescue. Rejects with {@link CommandError} or

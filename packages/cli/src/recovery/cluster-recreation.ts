@@ -7,7 +7,6 @@ import type { NewClusterPlan, OldWitnessAccess, RecoveryTarget } from "@quorate/
 import { isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { idText, type Member } from "@quorate/membership";
-import { confirmPlan, printLine, sleep, stepLines } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
 import { textOf } from "../command/option-parser.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
@@ -22,6 +21,10 @@ import {
 import { directoryFlag, ownCommand, shellQuote } from "../connection/suggested-commands.ts";
 import { ownMemory } from "../memory/own-process.ts";
 import { type RecoveryContext, untilServing } from "./recovery-context.ts";
+import { printLine } from "../command/output.ts";
+import { stepLines } from "../command/lines.ts";
+import { confirmPlan } from "../command/confirmation.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const SERVING_WITHIN_MS = 10 * 60_000;
 const ROTATABLE_WITHIN_MS = 30_000;

@@ -18,7 +18,6 @@ import type { Copy } from "@quorate/host/recovery/recovery-target";
 import { type AuthDifference, authDifferences } from "@quorate/lifecycle/disaster-recovery/auth-differences";
 import { type Choices, type Fork, forkAt, isChosen } from "@quorate/lifecycle/disaster-recovery/merge-plan";
 import { NO_BYTES } from "@quorate/platform";
-import { printLine } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
 import { rangeOfPrefix } from "../command/input-parsing.ts";
 import { saveSnapshot } from "../commands/ctl/snapshot.ts";
@@ -29,6 +28,7 @@ import { HistoryReader, isTxnTooLarge } from "../history/history-reader.ts";
 import { counted, displayText, valuePreview } from "../history/output-format.ts";
 import { errorKindOf } from "../session/session-command.ts";
 import { type Change, Changes, findCommonRevision, type Sides, type Snapshot } from "./snapshot-diff.ts";
+import { printLine } from "../command/output.ts";
 
 export interface MergeOptions extends Choices {
   readonly copy: Copy;

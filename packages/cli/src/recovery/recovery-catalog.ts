@@ -13,10 +13,10 @@ import { idText } from "@quorate/membership";
 import { nullOnError } from "@quorate/platform";
 import { clusterOf, placesOf } from "../backup/cluster-catalog.ts";
 import { seriesWarnings } from "../backup/series-warnings.ts";
-import { printLine } from "../command/confirmation.ts";
 import { ownCommand, shellQuote } from "../connection/suggested-commands.ts";
 import { knownDestinations } from "./backup-lookup.ts";
 import { backupSearch, type RecoveryContext } from "./recovery-context.ts";
+import { printLine } from "../command/output.ts";
 
 /** The disaster may have hit the backups' storage too, which must not hold up a recovery that does not need it. */
 const OPTIONAL_LISTING_MS = 10_000;

@@ -8,7 +8,6 @@ import type { CachedMemberList, RecoveryTarget } from "@quorate/host/recovery/re
 import { exists, existsForThisUser } from "@quorate/host/system/file-lookup";
 import { waitNoticeAt } from "@quorate/host/system/wait-notice";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
-import { printLine, sleep } from "../command/confirmation.ts";
 import { CommandError, UsageError } from "../command/errors.ts";
 import { type OptionTable, type OptionValues, textOf } from "../command/option-parser.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../connection/cluster-config.ts";
@@ -22,6 +21,8 @@ import {
 } from "../connection/kubeadm/kubeadm-member.ts";
 import { DIRECTORY_DEFAULT } from "../connection/suggested-commands.ts";
 import type { BackupSearch } from "./backup-lookup.ts";
+import { printLine } from "../command/output.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const SERVING_WITHIN_MS = 30_000;
 

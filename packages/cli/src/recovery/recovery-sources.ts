@@ -7,7 +7,6 @@ import { kindOf } from "@quorate/host/backups";
 import type { CachedMemberList, Copy, CorruptDirectory } from "@quorate/host/recovery/recovery-target";
 import { exists } from "@quorate/host/system/file-lookup";
 import { BEFORE_STOP_WARNING } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
-import { printLine } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
 import { saveSnapshot } from "../commands/ctl/snapshot.ts";
 import { resolveConnection } from "../connection/connection-options.ts";
@@ -17,6 +16,7 @@ import { findBackup } from "./backup-lookup.ts";
 import { corruptDirectoryAt, salvageAndReport } from "./corruption-salvage.ts";
 import { clientAt } from "./merge-lost-writes.ts";
 import { backupSearch, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
+import { printLine } from "../command/output.ts";
 
 /** The number of observers that are tried, most advanced first. Each may cost a timeout. */
 const OBSERVERS_TRIED_MAX = 3;

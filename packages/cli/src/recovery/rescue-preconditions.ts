@@ -5,11 +5,12 @@ import type { CachedMemberList, Copy, OldWitnessAccess, RunningPeer } from "@quo
 import { BEFORE_STOP_WARNING, memberName, removedIdsOf } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { isElectableWithWitness, type WitnessReading } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import type { Member } from "@quorate/membership";
-import { printLine, sleep } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
 import { KUBEADM_ADDITION } from "../connection/kubeadm/kubeadm-advice.ts";
 import { directoryFlag, ownCommand } from "../connection/suggested-commands.ts";
 import type { RecoveryContext } from "./recovery-context.ts";
+import { printLine } from "../command/output.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 /**
  * How long to wait for members to report that they have no leader. They notice a quorum loss only after an election

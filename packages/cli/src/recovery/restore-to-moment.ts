@@ -5,7 +5,6 @@ import { readIdentities } from "@quorate/host/offline-tools";
 import type { Copy } from "@quorate/host/recovery/recovery-target";
 import { writePointInTime } from "../backup/point-in-time.ts";
 import { selectionOf } from "../backup/source-arguments.ts";
-import { printLine } from "../command/confirmation.ts";
 import { CommandError, UsageError } from "../command/errors.ts";
 import { terminal } from "../command/terminal.ts";
 import { Output } from "../history/output-format.ts";
@@ -13,6 +12,7 @@ import { momentOf } from "../time/time-arguments.ts";
 import { parsedOperand } from "./backup-lookup.ts";
 import { catalogForMoment, provenanceWarnings } from "./recovery-catalog.ts";
 import { backupSearch, type RecoveryContext } from "./recovery-context.ts";
+import { printLine } from "../command/output.ts";
 
 const HOW_TO_NAME = 'To restore from one of them, run this command again with its name after "restore".';
 

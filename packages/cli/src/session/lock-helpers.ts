@@ -1,4 +1,4 @@
-/** Helpers for commands that hold a lock or leadership: reporting waits, handling stop signals, and releasing. */
+/** Helpers for commands that hold a lock or leadership: reporting waits, and releasing. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Ahead, Hold } from "@quorate/client/recipes";
@@ -57,16 +57,6 @@ const RELEASE_TIMEOUT_MS = 3_000;
 /** Releases a lock or leadership. The next waiter gets it immediately, provided that a member is reachable. */
 export async function releaseHold(held: Hold): Promise<void> {
   await Promise.race([held.close(), sleep(RELEASE_TIMEOUT_MS)]);
-}
-
-/**
- * Returns an AbortSignal that aborts on SIGINT or SIGTERM, with the signal name as its reason. The caller must then
- * release its lock or leadership, if any, and exit.
- */
-export function stopSignal(): AbortSignal {
-  const controller = new AbortController();
-  for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => controller.abort(signal));
-  return controller.signal;
 }
 
 /** Resolves with the first of the signals that aborts. */

@@ -16,32 +16,14 @@ import { messageResult, Printer, type Result } from "../command/result-printer.t
 import type { MemoryWatch } from "../memory/memory-watch.ts";
 import { type ClientFileChoice, chooseClientFile, endpointConflictWarning } from "./client-file-precedence.ts";
 import { clientFileAt, clusterAt, withFlagNames } from "./connection-options.ts";
+import type { Terminal } from "../command/terminal.ts";
 import { SHARED_FLAGS } from "./global-flags.ts";
 import { type memberAtLoopback, SECURE_LOOPBACK } from "./loopback-port.ts";
 import { programNameOf } from "./user-agent.ts";
+import { printLine } from "../command/output.ts";
 
-/** A command's environment variables, input and output. Tests supply their own. */
-export interface CommandIo {
-  readonly environment: NodeJS.ProcessEnv;
-  readonly stdin: Readable;
-  /** True if a person reads stderr. Error messages are then followed by hints. */
-  readonly showsHints: boolean;
-  /**
-   * True if stdin, stdout and stderr are all a terminal. Notices are printed only in that case, because they would
-   * disturb a script.
-   */
-  readonly isInteractive: boolean;
-  /** True if stdout is a terminal that a person reads. Default: false. */
-  readonly isOutShown?: boolean;
-  /** Draws progress indicators on stderr. */
-  readonly progress: Screen;
-  /** Absent if the command does not own the process. */
-  readonly memory?: MemoryWatch | undefined;
-  /** Call before printing stored values. Makes a new file behind stdout private. Absent if stdout is not the process's. */
-  keepOutPrivate?(): void;
-  out(bytes: Uint8Array): void;
-  err(text: string): void;
-  askPassword(prompt: string): Promise<string>;
+/** The terminal of a session, and the code that it calls only in rare cases. That is passed in, to keep it out of the bundle of `ctl`. */
+export interface CommandIo extends Terminal {
   /**
    * Returns the flags that connect to this machine's cluster. Used if no endpoints or certificates are configured.
    * Default: no flags.
@@ -54,10 +36,10 @@ export interface CommandIo {
   certificatesFor?(endpoints: readonly string[]): Promise<readonly string[]>;
   /** Asks the loopback port whether it needs a certificate. Default: it is called in plaintext. */
   readonly memberAtLoopback?: typeof memberAtLoopback;
-  /** These two do `get --from` and `get -w yaml`. Their code is passed in, because it would slow the start of `ctl`. */
+  /** These two do `get --from` and `get -w yaml`. */
   rangeOfSnapshot?(values: FlagValues, request: Init<RangeRequest>): Promise<RangeResponse>;
   printYaml?(values: FlagValues, batches: Iterable<readonly KeyValue[]>, out: CommandIo["out"]): Promise<void>;
-  /** Likewise: resolves with how to read the compacted revision of `get --rev` from backups, or with null. */
+  /** Resolves with how to read the compacted revision of `get --rev` from backups, or with null. */
   compactedAdvice?(session: Session, typed: FlagValues, keys: readonly string[]): Promise<string | null>;
 }
 

@@ -3,6 +3,9 @@
  * latest result. For a pipe or file, the status is appended whenever it changes.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { writeOut } from "../command/output.ts";
+import { outputError } from "../command/output.ts";
+import { stopSignal } from "../command/signals.ts";
 
 export interface RenderedStatus {
   /** The output, as complete lines. */
@@ -27,21 +30,19 @@ export async function watchStatus<MemberResult extends RenderedStatus>(
   render: () => Promise<MemberResult>,
   isForPrograms: boolean,
 ): Promise<MemberResult> {
-  const { stdout } = process;
-  const isScreen = stdout.isTTY && !isForPrograms && process.env.TERM !== "dumb";
-  const ending = new AbortController();
-  const end = (): void => ending.abort();
-  process.once("SIGINT", end).once("SIGTERM", end);
-  stdout.on("error", end);
-  if (isScreen) stdout.write(CLEAR_SCREEN);
+  const isScreen = process.stdout.isTTY && !isForPrograms && process.env.TERM !== "dumb";
+  using stop = stopSignal();
+  if (isScreen) writeOut(CLEAR_SCREEN);
   for (let fingerprint: string | null = null; ;) {
     const shown = await render();
     const now = new Date();
-    if (isScreen) stdout.write(`${HOME}${CLEAR_BELOW}${now.toTimeString().slice(0, 8)}; Ctrl-C quits.\n${shown.text}`);
+    if (isScreen) writeOut(`${HOME}${CLEAR_BELOW}${now.toTimeString().slice(0, 8)}; Ctrl-C quits.\n${shown.text}`);
     else if (shown.fingerprint !== fingerprint)
-      stdout.write(isForPrograms ? shown.text : `${now.toISOString()}\n${shown.text}\n`);
+      writeOut(isForPrograms ? shown.text : `${now.toISOString()}\n${shown.text}\n`);
     fingerprint = shown.fingerprint;
-    await sleep(REFRESH_INTERVAL_MS, null, { signal: ending.signal }).catch(() => {});
-    if (ending.signal.aborted) return shown;
+    if (outputError() !== null) return shown;
+
+    await sleep(REFRESH_INTERVAL_MS, null, { signal: stop }).catch(() => {});
+    if (stop.aborted) return shown;
   }
 }

@@ -11,7 +11,7 @@ import { nullOnError } from "@quorate/platform";
 import { DAYS_MAX } from "../../certificates/client-credentials-file.ts";
 import { type CertificateFile, reportOn } from "../../certificates/expiry-report.ts";
 import type { LocalCa } from "../../certificates/trust-check.ts";
-import { CONFIRMATION_OPTIONS, printLine } from "../../command/confirmation.ts";
+import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { type OptionTable, type OptionValues, type Subcommand, wholeNumber } from "../../command/option-parser.ts";
 import {
@@ -24,6 +24,8 @@ import {
 } from "../../connection/connection-options.ts";
 import { HOST_MEMBER_OPTIONS } from "../../connection/member-on-this-host.ts";
 import { ownCommand } from "../../connection/suggested-commands.ts";
+import { printLine } from "../../command/output.ts";
+import { writeOut } from "../../command/output.ts";
 
 const CERTIFICATES_OPTIONS: OptionTable = {
   renew: { type: "boolean", help: "Renew the named client files or, without a FILE, the certificates of all members." },
@@ -142,7 +144,7 @@ async function run(flags: OptionValues, names: readonly string[]): Promise<numbe
     Date.now(),
     ownCommand(),
   );
-  if (format === "json") process.stdout.write(`${JSON.stringify({ ...json, ...issuanceJson(issuance) }, null, 2)}\n`);
+  if (format === "json") writeOut(`${JSON.stringify({ ...json, ...issuanceJson(issuance) }, null, 2)}\n`);
   else printLine([...issuanceLines(issuance), ...lines]);
   if (format === "table" && local !== null && local.certificates.length > 1)
     await (await import("../../certificates/ca-rotation.ts")).printOpenRotation(local.directory);

@@ -16,7 +16,6 @@ import {
   newClientFile,
   replaceFile,
 } from "../../certificates/client-credentials-file.ts";
-import { printLine } from "../../command/confirmation.ts";
 import { throwAsFailure, UsageError } from "../../command/errors.ts";
 import {
   type OptionTable,
@@ -27,6 +26,9 @@ import {
 } from "../../command/option-parser.ts";
 import { HOST_MEMBER_OPTIONS, signingDirectory, voterEndpoints } from "../../connection/member-on-this-host.ts";
 import { ownCommand, shellQuote } from "../../connection/suggested-commands.ts";
+import { printLine } from "../../command/output.ts";
+import { printWarning } from "../../command/output.ts";
+import { writeOut } from "../../command/output.ts";
 
 const CLIENT_OPTIONS: OptionTable = {
   out: {
@@ -94,16 +96,14 @@ async function write(name: string, values: OptionValues): Promise<void> {
   const request = { name, days, endpoints: await voterEndpoints(directory, values) };
   if (Date.now() < CLOCK_MS_MIN) {
     const until = utcTimeText(Date.now() + days * DAY_MS);
-    process.stderr.write(
-      `Warning: this machine's clock says ${utcTimeText(Date.now())}, so the file expires on ${until}.\n`,
-    );
+    printWarning(`Warning: this machine's clock says ${utcTimeText(Date.now())}, so the file expires on ${until}.`);
   }
   if (path === "-") {
     // Check where stdout goes: a file created by shell redirection is usually world-readable, and a client file
     // contains a private key.
     const output = fstatSync(1);
     if (output.isFile() && output.uid === process.getuid?.()) fchmodSync(1, 0o600);
-    process.stdout.write(newClientFile(directory, request));
+    writeOut(newClientFile(directory, request));
     return;
   }
   // Create the file first, so that the registry records no certificate that was never handed out.

@@ -9,6 +9,9 @@ import { CommandError, UsageError } from "../../command/errors.ts";
 import { printableLines } from "../../command/lines.ts";
 import { type ListedSubcommand, runSubcommand } from "../../command/option-parser.ts";
 import { COMPLETION_REQUEST } from "../table.ts";
+import { printWarning } from "../../command/output.ts";
+import { writeOut } from "../../command/output.ts";
+import { writeErr } from "../../command/output.ts";
 
 export const COMMANDS: Readonly<Record<string, ListedSubcommand>> = {
   up: {
@@ -122,7 +125,7 @@ export async function cluster(args: readonly string[]): Promise<number> {
     failure = await finishOutput();
   });
   if (failure === null) return code;
-  process.stderr.write(`quorate cluster: the command has run, but its output cannot be written: ${failure.message}\n`);
+  printWarning(`quorate cluster: the command has run, but its output cannot be written: ${failure.message}`);
   return code || 1;
 }
 
@@ -145,7 +148,7 @@ async function run([command, ...rest]: readonly string[]): Promise<number> {
       case "help":
       case "-h":
       case "--help":
-        process.stdout.write(USAGE);
+        writeOut(USAGE);
         return 0;
       case "down":
         throw new UsageError(
@@ -158,9 +161,9 @@ async function run([command, ...rest]: readonly string[]): Promise<number> {
     const error = isSystemError(cause) ? new CommandError(cause.message, { cause }) : cause;
     if (!(error instanceof CommandError)) throw error;
     const message = printableLines(error.lines);
-    process.stderr.write(`quorate cluster${isKnown ? ` ${command}` : ""}: ${message}\n`);
+    printWarning(`quorate cluster${isKnown ? ` ${command}` : ""}: ${message}`);
     if (!(error instanceof UsageError)) return 1;
-    process.stderr.write(isKnown ? `quorate cluster ${command} --help shows the flags\n` : `\n${USAGE}`);
+    writeErr(isKnown ? `quorate cluster ${command} --help shows the flags\n` : `\n${USAGE}`);
     return 2;
   }
 }

@@ -5,7 +5,6 @@
 import { type ClusterReport, newMemberFlags, unknownSettingsWarnings } from "@quorate/health";
 import { invite, inviteObservers } from "@quorate/host/pki/local-ca";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
-import { printLine } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
 import {
@@ -17,6 +16,8 @@ import {
 import { ownCommand } from "../../connection/suggested-commands.ts";
 import { reportAt } from "../../status/status-via-observer.ts";
 import { durationOf } from "../../time/time-arguments.ts";
+import { printLine } from "../../command/output.ts";
+import { printWarning } from "../../command/output.ts";
 
 export const INVITE_COMMAND: Subcommand = {
   usage: `quorate cluster invite [flags]
@@ -57,7 +58,7 @@ async function run(values: OptionValues): Promise<number> {
     // Without a report, the warning below says that settings may be missing.
     const reported = (await reportAt<ClusterReport>(endpoint, true).catch(() => null))?.members ?? [];
     endpoint.close();
-    for (const warning of unknownSettingsWarnings(reported)) process.stderr.write(`${warning}\n`);
+    for (const warning of unknownSettingsWarnings(reported)) printWarning(warning);
     const [where, role] = isForObservers ? ["any number of machines", " --observer"] : ["the new machine", ""];
     const flags = `--join ${token}${role}${newMemberFlags(reported, isForObservers)}`;
     printLine(`On ${where}, within ${lifetimeText(forMs)}:  ${ownCommand()} serve ${flags}`);

@@ -3,7 +3,7 @@
 import { hasMajority, quorumText, type VoterState, witnessViewOf } from "@quorate/health";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { membersAt } from "@quorate/local-cluster/member-probes";
-import { CONFIRMATION_OPTIONS, confirmPlan, printLine } from "../../command/confirmation.ts";
+import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import type { OptionTable, OptionValues, Subcommand } from "../../command/option-parser.ts";
 import { localMemberList } from "../../connection/cached-members.ts";
@@ -17,6 +17,8 @@ import {
   requireClusterConfig,
   requireSupervisor,
 } from "../../local-cluster/membership-change.ts";
+import { printLine } from "../../command/output.ts";
+import { confirmPlan } from "../../command/confirmation.ts";
 
 const START_OPTIONS: OptionTable = {
   "data-dir": {

@@ -19,7 +19,7 @@ import {
 } from "@quorate/health";
 import { invite, isBuiltInCaFile } from "@quorate/host/pki/local-ca";
 import { parseUrl } from "@quorate/membership";
-import { CONFIRMATION_OPTIONS, printLine } from "../../command/confirmation.ts";
+import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { type OptionTable, type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
 import {
@@ -54,6 +54,7 @@ import {
 import { findMember, hostOf, removeChange, replaceChange, resizeChange } from "../../membership/member-arguments.ts";
 import type { StatusReport } from "../../status/status-report.ts";
 import { lifetimeOf, lifetimeText } from "./invite.ts";
+import { printLine } from "../../command/output.ts";
 
 const RESIZE_OPTIONS: OptionTable = {
   wait: { type: "string", value: "1h", help: "How long a new member may take to be started and to catch up." },

@@ -19,7 +19,7 @@ import {
   recordsOfCopy,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
-import { CONFIRMATION_OPTIONS, confirmPlan, printLine } from "../../command/confirmation.ts";
+import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
 import { CommandError, throwAsFailure, UsageError } from "../../command/errors.ts";
 import { type OptionTable, type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
 import {
@@ -41,6 +41,8 @@ import {
 import { ownMethod } from "../../session/own-methods.ts";
 import { collectStatus } from "../../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../../status/status-report.ts";
+import { printLine } from "../../command/output.ts";
+import { confirmPlan } from "../../command/confirmation.ts";
 
 const MERGE_OPTIONS: OptionTable = {
   overwrite: { type: "boolean", help: "Use the copy's value in conflicts, and also put keys that have a lease." },

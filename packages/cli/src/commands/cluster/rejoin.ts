@@ -7,7 +7,7 @@ import { directoryWithCa, directoryWithData } from "@quorate/host/pki/local-ca";
 import type { CachedMemberList } from "@quorate/host/recovery/recovery-target";
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { idText } from "@quorate/membership";
-import { CONFIRMATION_OPTIONS, confirmPlan, printLine, sleep, stepLines } from "../../command/confirmation.ts";
+import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
 import { CommandError, throwAsFailure, UsageError } from "../../command/errors.ts";
 import type { OptionTable, OptionValues, Subcommand } from "../../command/option-parser.ts";
 import { CONNECTION_OPTIONS, givenDirectory, resolveConnection } from "../../connection/connection-options.ts";
@@ -18,6 +18,10 @@ import { ChangeExecutor, memberStatesIn } from "../../membership/change-executor
 import { replaceChange } from "../../membership/member-arguments.ts";
 import { untilServing } from "../../recovery/recovery-context.ts";
 import type { StatusReport } from "../../status/status-report.ts";
+import { printLine } from "../../command/output.ts";
+import { stepLines } from "../../command/lines.ts";
+import { confirmPlan } from "../../command/confirmation.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const REJOIN_OPTIONS: OptionTable = {
   ...CONFIRMATION_OPTIONS,

@@ -7,6 +7,8 @@ import type { OptionTable, OptionValues, Subcommand } from "../../command/option
 import { adviceAfterRefusal } from "../../connection/kubeadm/kubeadm-advice.ts";
 import { ownMemory } from "../../memory/own-process.ts";
 import { IDENTITY_OPTIONS, openRecoveryContext } from "../../recovery/recovery-context.ts";
+import { printWarning } from "../../command/output.ts";
+import { onSignals } from "../../command/signals.ts";
 
 const RECOVERY_OPTIONS: OptionTable = {
   ...CONFIRMATION_OPTIONS,
@@ -90,7 +92,7 @@ async function run(values: OptionValues, names: readonly string[], isRescue: boo
   // This command writes the recovered data into the running member's directory, for the member to pick up. If a signal
   // interrupts the command, withdraw that data, so that the recovery cannot take effect unexpectedly later.
   process.once("exit", () => closeAtExit(context.recoveryTarget));
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.once(signal, () => exitCommand(1));
+  onSignals(["SIGINT", "SIGTERM", "SIGHUP"], () => exitCommand(1));
 
   try {
     await recover(context, isRescue, names).catch((error: Error) => {
@@ -117,7 +119,7 @@ function closeAtExit(target: { close(): void }): void {
   } catch (error) {
     const risk =
       'If recovered data is left, the member may still switch to it; "quorate cluster status" shows the result';
-    nullOnError(() => writeSync(2, `Warning: could not clean up (${(error as Error).message}). ${risk}.\n`));
+    printWarning(`Warning: could not clean up (${(error as Error).message}). ${risk}.`);
   }
 }
 

@@ -19,7 +19,7 @@ import {
   quorumText,
   witnessFindings,
 } from "@quorate/health";
-import { CONFIRMATION_OPTIONS, confirmPlan, printLine, sleep, stepLines } from "../../command/confirmation.ts";
+import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
 import {
@@ -35,6 +35,10 @@ import { hostOf } from "../../membership/member-arguments.ts";
 import { type CollectedStatus, collectStatus, diagnoseStatus, statusOf } from "../../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../../status/status-report.ts";
 import { lifetimeOf } from "./invite.ts";
+import { printLine } from "../../command/output.ts";
+import { stepLines } from "../../command/lines.ts";
+import { confirmPlan } from "../../command/confirmation.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 export const ROLL_COMMAND: Subcommand = {
   usage: `quorate cluster roll --run 'ssh {host} systemctl restart quorate' [flags]

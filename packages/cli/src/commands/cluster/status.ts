@@ -41,6 +41,8 @@ import { roleOf } from "../../status/status-tables.ts";
 import { type Screen, statusScreen, statusText } from "../../status/status-text.ts";
 import { findingsAtPeerPorts } from "../../status/status-via-peer-port.ts";
 import { type RenderedStatus, watchStatus } from "../../status/watch-mode.ts";
+import { printWarning } from "../../command/output.ts";
+import { writeOut } from "../../command/output.ts";
 
 export const STATUS_COMMAND: Subcommand = {
   usage: `quorate cluster status [flags]
@@ -102,7 +104,7 @@ async function run(values: OptionValues): Promise<number> {
       if (mismatch !== null) {
         if (values["data-dir"] !== undefined) throw new UsageError(`${mismatch}. ${NAME_ENDPOINTS}`);
         // $ETCD_DATA_DIR may be set for the whole shell, so it must not change the report or the exit code.
-        process.stderr.write(`quorate cluster status: $ETCD_DATA_DIR is set, and ${mismatch}. ${NAME_ENDPOINTS}\n`);
+        printWarning(`quorate cluster status: $ETCD_DATA_DIR is set, and ${mismatch}. ${NAME_ENDPOINTS}`);
       }
       // A restore gives the cluster another ID, which must not end --watch.
       uncheckedDirectory = undefined;
@@ -144,7 +146,7 @@ async function run(values: OptionValues): Promise<number> {
   };
   if (isWatching) return EXIT_CODES[(await watchStatus(render, format === "json")).health];
   const shown = await render();
-  process.stdout.write(shown.text);
+  writeOut(shown.text);
   return EXIT_CODES[shown.health];
 }
 

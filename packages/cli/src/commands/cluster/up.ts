@@ -32,6 +32,7 @@ import {
 } from "../../connection/suggested-commands.ts";
 import { ClusterSupervisor } from "../../local-cluster/cluster-supervisor.ts";
 import { withObservers } from "../../local-cluster/member-slots.ts";
+import { printWarning } from "../../command/output.ts";
 
 export const UP_COMMAND: Subcommand = {
   usage: `quorate cluster up [flags] [-- serve flags]
@@ -112,7 +113,7 @@ async function run(values: OptionValues, serveFlags: readonly string[]): Promise
 }
 
 function logDebuggerWarning(message: string, fields?: LogFields): void {
-  process.stderr.write(`quorate cluster up: ${message} (${fields?.address})\n`);
+  printWarning(`quorate cluster up: ${message} (${fields?.address})`);
 }
 
 /**
@@ -129,7 +130,7 @@ async function loadOrCreateConfig(
     await rejectIfRunning(directory);
     const hasWitness = localMemberList(directory, found.members)?.witness !== undefined;
     const warning = checkAgainst(found, directory, asked, hasWitness);
-    if (warning !== null) process.stderr.write(`quorate cluster up: ${warning}\n`);
+    if (warning !== null) printWarning(`quorate cluster up: ${warning}`);
   }
   let config = found ?? (await newConfig(memberCount, basePort));
   if (observerCount !== undefined) config = await withObservers(config, observerCount);

@@ -3,7 +3,6 @@ import { WitnessRemoveRequest, WitnessResponse, WitnessSetRequest } from "@quora
 import { diagnose, leaderOf } from "@quorate/health";
 import { readDestination } from "@quorate/host/backups";
 import { exists } from "@quorate/host/system/file-lookup";
-import { printLine } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import type { OptionValues, Subcommand } from "../../command/option-parser.ts";
 import { CONNECTION_OPTIONS, resolveConnection } from "../../connection/connection-options.ts";
@@ -14,6 +13,7 @@ import { ChangeExecutor } from "../../membership/change-executor.ts";
 import { ownMethod } from "../../session/own-methods.ts";
 import type { StatusReport } from "../../status/status-report.ts";
 import { requireIntendedCluster } from "./membership.ts";
+import { printLine } from "../../command/output.ts";
 
 export const WITNESS_COMMAND: Subcommand = {
   usage: `quorate cluster witness DIRECTORY|s3://BUCKET/PREFIX [flags]

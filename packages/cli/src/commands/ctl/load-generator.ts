@@ -9,6 +9,7 @@ import { quoted } from "../../command/go-formatting.ts";
 import { rangeOfPrefix } from "../../command/input-parsing.ts";
 import type { Session } from "../../session/session.ts";
 import { failureOf } from "../../session/session-command.ts";
+import { stopSignal } from "../../command/signals.ts";
 
 /**
  * An environment variable that scales down the load of `quorate ctl check`. Tests set it to a fraction, such as 0.05,
@@ -83,23 +84,16 @@ export class Load {
   }
 
   /**
-   * Writes until the limiter stops or the user presses Ctrl-C. Ctrl-C is caught so that the keys can still be deleted.
+   * Writes until the limiter stops or a signal arrives. The signal is caught so that the keys can still be deleted.
    * Resolves with the elapsed time.
    */
   async run(limiter: RequestLimiter): Promise<{ readonly tookMs: number; readonly isInterrupted: boolean }> {
     const startedMs = performance.now();
-    let isInterrupted = false;
-    const interrupt = (): void => {
-      isInterrupted = true;
-      limiter.end();
-    };
-    process.once("SIGINT", interrupt);
-    try {
-      await Promise.all(this.#connections.map((connection) => this.#writeOn(connection, limiter)));
-    } finally {
-      process.off("SIGINT", interrupt);
-    }
-    return { tookMs: performance.now() - startedMs, isInterrupted };
+    using stop = stopSignal();
+    stop.addEventListener("abort", () => limiter.end());
+
+    await Promise.all(this.#connections.map((connection) => this.#writeOn(connection, limiter)));
+    return { tookMs: performance.now() - startedMs, isInterrupted: stop.aborted };
   }
 
   async #writeOn(connection: Cluster, limiter: RequestLimiter): Promise<void> {

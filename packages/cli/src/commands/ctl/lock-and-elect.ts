@@ -5,19 +5,12 @@ import { storeOn } from "@quorate/client/on-cluster";
 import { type Election, election, lock as takeLock } from "@quorate/client/recipes";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
-import {
-  canceled,
-  firstOf,
-  releaseHold,
-  SESSION_TTL_SECONDS,
-  stopSignal,
-  ttlOf,
-  WaitNotifier,
-} from "../../session/lock-helpers.ts";
+import { canceled, firstOf, releaseHold, SESSION_TTL_SECONDS, ttlOf, WaitNotifier } from "../../session/lock-helpers.ts";
 import type { Session } from "../../session/session.ts";
 import type { CtlCommand } from "../../session/session-command.ts";
 import { runToCompletion } from "./child-process.ts";
 import { getResult } from "./key-value.ts";
+import { stopSignal } from "../../command/signals.ts";
 
 export const lock: CtlCommand = {
   name: "lock",
@@ -29,7 +22,7 @@ export const lock: CtlCommand = {
       throw new UsageError("lock takes a lock name argument and an optional command to execute");
     }
     const store = storeOn(await session.connect(Number.POSITIVE_INFINITY));
-    const stop = stopSignal();
+    const stop = stopSignal({ ignoresRepeats: true });
     const ttl = ttlOf(session.values.integer("ttl"));
     const waitNotifier = new WaitNotifier(session.io.err);
     const held = await takeLock(store, name, { ttl, signal: stop, onWait: waitNotifier.onWait })
@@ -70,7 +63,7 @@ export const elect: CtlCommand = {
 
 /** Prints each leader and each change of its proposal, until the process receives SIGINT or SIGTERM. */
 async function observe(session: Session, joined: Election, name: string): Promise<void> {
-  const stop = stopSignal();
+  const stop = stopSignal({ ignoresRepeats: true });
   // The observed leaders come without a response header, so fetch one to print with them.
   const range = session.call(methods.range, { key: Buffer.from(name) }, { signal: stop });
   const { header } = await range.catch(canceled(stop));
@@ -89,7 +82,7 @@ async function observe(session: Session, joined: Election, name: string): Promis
 
 /** Campaigns, and stays the leader until the process receives SIGINT or SIGTERM. */
 async function campaign(session: Session, joined: Election, proposal: string): Promise<void> {
-  const stop = stopSignal();
+  const stop = stopSignal({ ignoresRepeats: true });
   const waitNotifier = new WaitNotifier(session.io.err);
   const options = { ttl: 1000 * SESSION_TTL_SECONDS, signal: stop, onWait: waitNotifier.onWait };
   const leadership = await joined

@@ -4,7 +4,7 @@
  */
 import { CompactedError } from "@quorate/client";
 import { latin1Text } from "@quorate/platform/bytes";
-import { CONFIRMATION_FLAGS, confirmInSession } from "../../command/confirmation.ts";
+import { CONFIRMATION_FLAGS } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { type FlagValues, flag } from "../../command/flags.ts";
 import { rangeOfPrefix } from "../../command/input-parsing.ts";
@@ -45,6 +45,7 @@ import { boundariesOf, PERIOD_FLAGS } from "../../history/time-range.ts";
 import { KUBECTL_FLAGS, refuseWithoutKubectl } from "../../object-decoding/object-flags.ts";
 import type { Session } from "../../session/session.ts";
 import type { CtlCommand } from "../../session/session-command.ts";
+import { confirmPlan } from "../../command/confirmation.ts";
 
 export const undelete: CtlCommand = {
   name: "undelete",
@@ -180,7 +181,7 @@ async function approve({ session, reader }: Task, shown: Plan): Promise<Plan> {
   const later = new LaterDeletions(reader, shown.historyRevision);
   try {
     await later.started;
-    await confirmInSession(session);
+    await confirmPlan(session.values, session.io);
 
     const deleted = await later.untilNow();
     if (deleted.size === 0) return shown;

@@ -11,7 +11,6 @@ import { CompactedError, NoSpaceError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
-import { confirmInSession, sleep, stepLines } from "../../command/confirmation.ts";
 import { CommandError } from "../../command/errors.ts";
 import { counted } from "../../history/output-format.ts";
 import type { Session } from "../../session/session.ts";
@@ -29,6 +28,9 @@ import {
 import { isCompactionBlocked, RESUME_HINT, rejectionAdvice } from "../../space/rejection-advice.ts";
 import { nameText, reportText, tableText, voterJson, voterText } from "../../space/usage-report.ts";
 import { withEndpoint } from "../ctl/endpoint.ts";
+import { stepLines } from "../../command/lines.ts";
+import { confirmPlan } from "../../command/confirmation.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const POLL_MS = 100;
 /**
@@ -58,7 +60,7 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
 
   const plan = await planOf(session, prefix, sinceMs);
   printLine(plan.text);
-  if (!(await confirmInSession(session))) return end({ isDone: false, keyCount: plan.keyCount });
+  if (!(await confirmPlan(session.values, session.io))) return end({ isDone: false, keyCount: plan.keyCount });
 
   const { keyCount, revision } = await deleteKeys(session, prefix, printLine);
   if (prefix !== null) printLine(`Deleted ${counted(keyCount)}.`);

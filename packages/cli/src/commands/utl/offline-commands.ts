@@ -20,6 +20,7 @@ import { type Command, TERMINAL } from "../../command/command-tree.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../../command/flags.ts";
 import { Printer, rowResult } from "../../command/result-printer.ts";
+import { writeOut } from "../../command/output.ts";
 
 /** Creates a data directory from a snapshot of Quorate or etcd. */
 export const snapshotRestore: Command = {
@@ -84,7 +85,7 @@ export const snapshotRestore: Command = {
         // A --bump-revision beyond the safe integer range needs no check here, because restoreSnapshot rejects it.
         bumpRevision: Number(bump),
       },
-      consoleLog(TERMINAL.stderr),
+      consoleLog(writeErr),
     );
   },
 };
@@ -100,7 +101,7 @@ export const snapshotStatus: Command = {
     }
     const path = operands[0]!;
     const printer = printerOf(values);
-    const status = await statusOf(path, consoleLog(TERMINAL.stderr)).catch((error: unknown) => {
+    const status = await statusOf(path, consoleLog(writeErr)).catch((error: unknown) => {
       // For a missing file, etcdutl names `stat` as the failed operation instead of `open`.
       throw error instanceof FileError && error.code === "ENOENT" ? new FileError("stat", path, error.cause) : error;
     });
@@ -123,7 +124,7 @@ export const snapshotStatus: Command = {
 
 /** Creates the printer. Call it before the work starts, so that an unknown format fails early. Throws CommandError. */
 function printerOf(values: FlagValues): Printer {
-  return new Printer(values.text("write-out"), false, (bytes) => void process.stdout.write(bytes));
+  return new Printer(values.text("write-out"), false, writeOut);
 }
 
 /**
@@ -265,7 +266,7 @@ export const exportEtcdCommand: Command = {
     }
     const options = optionsOf(values, from!);
     print("exported", await exportEtcd(options));
-    process.stdout.write(`${startAdvice(options.to, options.walDirectory, options.to)}\n`);
+    writeOut(`${startAdvice(options.to, options.walDirectory, options.to)}\n`);
   },
 };
 
@@ -281,7 +282,7 @@ async function exportHere(values: FlagValues, dataDirectory: string): Promise<vo
     ...accessOf(values),
   });
   const advice = startAdvice(dataDirectory, walDirectory, "it");
-  if (converted === null) process.stdout.write(`${dataDirectory} is etcd's data directory now: ${advice}\n`);
+  if (converted === null) writeOut(`${dataDirectory} is etcd's data directory now: ${advice}\n`);
   else
     print(
       "exported",
@@ -309,7 +310,7 @@ function optionsOf(values: FlagValues, from: string): Parameters<typeof importEt
 
 /** Returns the options of every operation on a data directory: how long to wait for its lock, and where to log. */
 function accessOf(values: FlagValues): { timeoutMs: number; log: ReturnType<typeof consoleLog> } {
-  return { timeoutMs: timeoutOf(values), log: consoleLog(TERMINAL.stderr) };
+  return { timeoutMs: timeoutOf(values), log: consoleLog(writeErr) };
 }
 
 function print(
@@ -317,7 +318,7 @@ function print(
   { memberId, clusterId, revision, appliedIndex, lastIndex }: MigrationSummary,
   advice = "never start both: two members of one identity break the cluster",
 ): void {
-  process.stdout.write(
+  writeOut(
     `${done} member ${memberId.toString(16)} of cluster ${clusterId.toString(16)}: revision ${revision}, ` +
       `applied up to entry ${appliedIndex} of ${lastIndex}\n${advice}\n`,
   );

@@ -28,6 +28,7 @@ import {
   snapshotStatus,
 } from "./offline-commands.ts";
 import { dump, verify } from "./verify-and-dump.ts";
+import { writeOut } from "../../command/output.ts";
 
 const PATH = "quorate utl";
 
@@ -42,7 +43,7 @@ const version: Command = {
   summary: "Prints the version of etcdutl",
   run() {
     const api = VERSIONS.cluster.split(".").slice(0, 2).join(".");
-    process.stdout.write(`etcdutl version: ${VERSIONS.etcd}\nAPI version: ${api}\n`);
+    writeOut(`etcdutl version: ${VERSIONS.etcd}\nAPI version: ${api}\n`);
   },
 };
 

@@ -17,6 +17,7 @@ import { exists } from "@quorate/host/system/file-lookup";
 import { nullOnError, throwIfBroken } from "@quorate/platform";
 import { printable } from "@quorate/platform/terminal-text";
 import { type StaticPod, staticPodOf, type TlsFiles } from "./static-pod.ts";
+import { printWarning } from "../../command/output.ts";
 
 export interface KubeadmMember extends StaticPod {
   readonly manifestPath: string;
@@ -56,7 +57,7 @@ const THIS_HOST: Host = {
   directory: KUBEADM_DIRECTORY,
   defaultPort: 2379,
   say(sentence) {
-    if (!SAID.has(sentence)) process.stderr.write(`${sentence}\n`);
+    if (!SAID.has(sentence)) printWarning(sentence);
     SAID.add(sentence);
   },
 };

@@ -5,6 +5,7 @@ import { closeSync, openSync } from "node:fs";
 import { devNull } from "node:os";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
+import { printLine } from "./output.ts";
 
 const LINE_COUNT = 50_000;
 

@@ -1,0 +1,79 @@
+/**
+ * The standard output and error of a command. Writes are synchronous, so nothing is lost when the process exits.
+ *
+ * Servers (`serve`, `cluster up` and `gateway`) log to `process.stdout` and `process.stderr` instead, because a slow
+ * reader must not block them.
+ */
+import { writeSync } from "node:fs";
+import { exitCommand } from "@quorate/host/system/process-exit";
+import { CommandError } from "./errors.ts";
+import { type Lines, printableLines } from "./lines.ts";
+
+/**
+ * What becomes of a command whose standard output cannot be written:
+ * - "stop": it exits with 0 if the reader has left, as `head` does. Any other error, such as a full disk, fails it.
+ * - "outlive-reader": it goes on if the reader has left, so that its exit code says what it has done. Any other error
+ *   fails it.
+ * - "finish": it goes on after any error, so that a change of several steps is not left half done. See {@link outputError}.
+ */
+export type OutputPolicy = "stop" | "outlive-reader" | "finish";
+
+let policy: OutputPolicy = "stop";
+let firstError: NodeJS.ErrnoException | null = null;
+
+/** Sets the policy for the rest of the process. Default: "stop". */
+export function setOutputPolicy(chosen: OutputPolicy): void {
+  policy = chosen;
+}
+
+/** Writes to standard output unchanged. If that fails, exits, throws CommandError or returns, as the policy says. */
+export function writeOut(data: string | Uint8Array): void {
+  const error = writeFully(1, data);
+  if (error === null) return;
+
+  firstError ??= error;
+  if (policy === "finish") return;
+  if (error.code !== "EPIPE") throw new CommandError(`the output cannot be written: ${error.message}`);
+  if (policy === "stop") exitCommand(0);
+}
+
+/** Writes to standard error unchanged. An error is ignored, because there is nowhere to report it. */
+export function writeErr(data: string | Uint8Array): void {
+  writeFully(2, data);
+}
+
+/** Prints lines to standard output. They may quote the cluster, so they are escaped. Fails like {@link writeOut}. */
+export function printLine(lines: Lines): void {
+  writeOut(`${printableLines(lines)}\n`);
+}
+
+/** Like {@link printLine}, to standard error. */
+export function printWarning(lines: Lines): void {
+  writeErr(`${printableLines(lines)}\n`);
+}
+
+/** Returns the first error of standard output, or null. Its code is "EPIPE" if the reader has left. */
+export function outputError(): NodeJS.ErrnoException | null {
+  return firstError;
+}
+
+function writeFully(descriptor: number, data: string | Uint8Array): NodeJS.ErrnoException | null {
+  const bytes = typeof data === "string" ? Buffer.from(data) : data;
+  for (let at = 0; at < bytes.length;) {
+    try {
+      at += writeSync(descriptor, bytes, at);
+    } catch (error) {
+      // EAGAIN means that the pipe is in non-blocking mode, and full because its reader is slow.
+      if ((error as NodeJS.ErrnoException).code !== "EAGAIN") return error as NodeJS.ErrnoException;
+      sleepBriefly();
+    }
+  }
+  return null;
+}
+
+const CELL: Int32Array = new Int32Array(new SharedArrayBuffer(4));
+
+/** Blocks the thread for one millisecond while a pipe is not ready. */
+export function sleepBriefly(): void {
+  Atomics.wait(CELL, 0, 0, 1);
+}
