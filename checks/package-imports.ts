@@ -61,12 +61,17 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   "etcd3-api": "platform api rpc client node:events",
   sim: "platform protobuf api raft wal mvcc membership member backups lifecycle health node:crypto{createHash}",
   "sim/src/run.ts": "node:fs node:util",
-  "local-cluster": "platform host server node:*",
-  cli: "platform protobuf api membership rpc health backups kubernetes key-files lifecycle client local-cluster host server node:*",
+  "local-cluster": "platform host node:*",
+  cli: "platform protobuf api membership rpc health backups kubernetes key-files lifecycle client local-cluster host node:*",
+  // Only what runs a member imports `server`.
+  "cli/src/commands/serve.ts": "server node:*",
+  "cli/src/commands/serve-for-parent.ts": "server",
+  "cli/src/server-bundle-loader.ts": "host server node:*",
   "cli/src/object-decoding/encryption-at-rest.ts": "platform kubernetes host @noble/ciphers node:*",
   "cli/src/key-files/env-reader.ts": "key-files dotenv",
   "cli/src/key-files/yaml-": "key-files yaml",
-  library: "platform membership local-cluster server node:*",
+  library: "platform membership local-cluster node:*",
+  "library/src/start-member.ts": "platform membership server node:*",
 };
 
 export function* packageImports(repository: Repository): Generator<Finding> {

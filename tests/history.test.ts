@@ -7,7 +7,7 @@ import { after, before, describe, test } from "node:test";
 import { prefixEnd } from "@quorate/api";
 import type { Init, KeyValue } from "@quorate/api/messages";
 import * as messages from "@quorate/api/messages";
-import { readFlags } from "../packages/cli/src/command/flags.ts";
+import { readFlags } from "../packages/cli/src/command/parser.ts";
 import { SOURCE_FLAGS } from "../packages/cli/src/history/backup-selection.ts";
 import { withHistoryReader } from "../packages/cli/src/history/history-reader.ts";
 import { type VisitPast, visitPast } from "../packages/cli/src/history/past-revisions.ts";

@@ -8,7 +8,7 @@ import { RecordedDisk } from "./recorded-disk.ts";
 // Each test imports its own subject, because sync-removal.long.test.ts runs them one at a time.
 
 test("a saved snapshot is durable before it gets its name, and its name when it is finished", async (t) => {
-  const { SnapshotFile } = await import("../../packages/cli/src/commands/ctl/snapshot.ts");
+  const { SnapshotFile } = await import("../../packages/cli/src/session/snapshot-download.ts");
   const disk = new RecordedDisk(t);
   const save = async (): Promise<void> => {
     const file = new SnapshotFile(disk.path("snapshot.db"));

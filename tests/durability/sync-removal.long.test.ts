@@ -22,7 +22,7 @@ const GUARDS: Readonly<Record<string, readonly [file: string, names: string]>> =
   "cli/src/certificates/client-credentials-file.ts": ["command-files", "client file"],
   "cli/src/connection/cluster-config.ts": ["command-files", "local cluster"],
   "cli/src/compile-cache.ts": ["command-files", "compile cache"],
-  "cli/src/commands/ctl/snapshot.ts": ["command-files", "saved snapshot"],
+  "cli/src/session/snapshot-download.ts": ["command-files", "saved snapshot"],
   "platform/src/small-files.ts": ["server-files", "a private file"],
   "host/src/backups/destination-files.ts": ["command-files", "exported moment"],
   "host/src/backups/destinations/directory/directory-destination.ts": ["server-files", "a backup"],

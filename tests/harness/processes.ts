@@ -330,7 +330,7 @@ export async function runQuorate(
 function withCtlTimeouts(args: readonly string[]): readonly string[] {
   const [first = "", ...rest] = args;
   // A snapshot has no time limit by default, and the flag would set one.
-  if (args.includes("snapshot") || (first !== "ctl" && !SHORT_COMMANDS.includes(first))) return args;
+  if (args.includes("snapshot") || (first !== "ctl" && !SHORT_COMMANDS.some(({ name }) => name === first))) return args;
   return [first, ...CTL_TIMEOUTS, ...rest];
 }
 

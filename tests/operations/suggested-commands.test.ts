@@ -4,6 +4,7 @@ import { copyFileSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { FlagValues } from "../../packages/cli/src/command/flags.ts";
 import { suggestedCtlCommand } from "../../packages/cli/src/connection/suggested-commands.ts";
 import { diagnoseMembers, member } from "../../packages/health/src/testing/reports.ts";
 import { withoutNamespaces } from "../harness/network.ts";
@@ -56,7 +57,8 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
       return member(i + 1, { id, leader: leader!.id, writes }, { id, name, clientUrls: [`https://${name}:2379`] });
     });
     const [moveLeader] = diagnoseMembers(reported).findings.flatMap(({ commands = [] }) => commands);
-    const run = (words: string): Promise<string> => b.run(suggestedCtlCommand(words, {}, null, "", {}).trim());
+    const run = (words: string): Promise<string> =>
+      b.run(suggestedCtlCommand(words, FlagValues.of({}), null, "", {}).trim());
     const outputs = await Promise.all(
       ["endpoint health --cluster", "endpoint hashkv --cluster", "defrag --cluster"].map(run),
     );

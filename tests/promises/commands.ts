@@ -2,15 +2,10 @@
  * Lists the commands with their flags, defaults and exit codes, one per line, taken from the help pages and from a few
  * sample runs.
  */
-import { Readable } from "node:stream";
-import { helpPageOf } from "../../packages/cli/src/command/option-parser.ts";
-import { terminal } from "../../packages/cli/src/command/terminal.ts";
-import { runAdminCommand } from "../../packages/cli/src/commands/admin-commands.ts";
-import { COMMANDS } from "../../packages/cli/src/commands/cluster/cluster.ts";
-import { ctl } from "../../packages/cli/src/commands/ctl/ctl.ts";
-import { ADMIN_COMMANDS, SUBCOMMANDS } from "../../packages/cli/src/commands/table.ts";
-import { utl } from "../../packages/cli/src/commands/utl/utl.ts";
-import type { CommandIo } from "../../packages/cli/src/session/session.ts";
+
+import { captureOutput } from "../../packages/cli/src/command/testing/captured-output.ts";
+import { CLUSTER } from "../../packages/cli/src/commands/cluster/cluster.ts";
+import { COMMANDS, listingsOf } from "../../packages/cli/src/commands/table.ts";
 import { runQuorate } from "../harness/processes.ts";
 
 /** Invocations that exit immediately and have no side effects. */
@@ -24,29 +19,6 @@ const RUNS: readonly (readonly string[])[] = [
   ["cluster", "up", "--members=0"],
 ];
 
-type Program = (args: readonly string[], surroundings: CommandIo) => Promise<number>;
-
-/** The commands that run in this process, by their first word. Each is asked for its pages of help one by one. */
-const PROGRAMS: Readonly<Record<string, Program>> = {
-  utl: (args, { err }) => utl(args, { stdout: err, stderr: err }),
-  ctl: (args, surroundings) => ctl(args, "quorate ctl", surroundings),
-  ...Object.fromEntries(
-    ADMIN_COMMANDS.map((name): [string, Program] => [name, (args, given) => runAdminCommand(name, args, given)]),
-  ),
-};
-
-/** The pages of help of the other commands, by their words. flags.ts has the flags of `serve`. */
-async function otherPages(): Promise<(readonly [words: string, page: string])[]> {
-  const ofCluster = Object.entries(COMMANDS).map(
-    async ([name, { load }]) => [`cluster ${name}`, helpPageOf(await load())] as const,
-  );
-  const isListedElsewhere = (first: string): boolean => first in PROGRAMS || first === "cluster" || first === "serve";
-  const others = SUBCOMMANDS.filter(([words]) => !isListedElsewhere(words.split(" ")[0]!)).map(
-    async ([words]) => [words, (await runQuorate([...words.split(" "), "--help"])).stdout] as const,
-  );
-  return Promise.all([...ofCluster, ...others]);
-}
-
 /** Invocations of `quorate utl` that exit immediately and have no side effects. */
 const UTL_RUNS: readonly (readonly string[])[] = [
   ["snapshot"],
@@ -57,37 +29,41 @@ const UTL_RUNS: readonly (readonly string[])[] = [
 
 export async function commands(): Promise<string[]> {
   const runs = RUNS.map(async (args) => `exit code ${(await runQuorate(args)).code}: quorate ${args.join(" ")}`);
-  const pages = (await otherPages()).map(([words, page]) => [`quorate ${words}`, ...flagsOn(page, `quorate ${words}`)]);
-  const utlRuns = UTL_RUNS.map(
-    async (args) => `exit code ${(await outputOf(PROGRAMS.utl!, args)).code}: quorate utl ${args.join(" ")}`,
+  const lines = await Promise.all(runs);
+  for (const args of UTL_RUNS)
+    lines.push(`exit code ${(await run(["utl", ...args])).code}: quorate utl ${args.join(" ")}`);
+
+  // flags.ts has the flags of `serve`.
+  const listed = COMMANDS.filter(
+    (row) => listingsOf(row).length > 0 && !["serve", "cluster", "gateway"].includes(row.name),
   );
-  const trees = Object.keys(PROGRAMS).map((name) => flagsBelow(name, []));
-  const ctlOptions = flagsOn((await outputOf(PROGRAMS.ctl!, ["options"])).text, "quorate ctl");
-  return [...(await Promise.all([...runs, ...utlRuns, ...pages, ...trees])).flat(), ...ctlOptions];
+  const ofCluster = CLUSTER.root.commands.map(({ name }) => ["cluster", name]);
+  for (const words of [...listed.map(({ name }) => [name]), ...ofCluster, ["gateway", "start"]]) {
+    lines.push(...(await flagsBelow(words)));
+  }
+  return [...lines, ...flagsOn((await run(["ctl", "options"])).text, "quorate ctl")];
 }
 
-/** The flags of a command of one of the {@link PROGRAMS}, and of the commands below it. */
-async function flagsBelow(name: string, path: readonly string[]): Promise<string[]> {
-  const { text } = await outputOf(PROGRAMS[name]!, [...path, "--help"]);
+/** The flags of a command, and of the commands below it. */
+async function flagsBelow(path: readonly string[]): Promise<string[]> {
+  const { text } = await run([...path, "--help"]);
   const lists = [...text.matchAll(/^[\w -]+ (?:Commands:|commands)\n((?: {2}.*\n)+)/gm)].map(([, list]) => list!);
   const below = lists.flatMap((list) => list.split("\n").flatMap((line) => /^ {2}(\S+)/.exec(line)?.[1] ?? []));
-  const words = ["quorate", name, ...path].join(" ");
+  const words = ["quorate", ...path].join(" ");
   // Every page repeats the flags of the program itself.
   const found = [words, ...flagsOn(text.split("\nGlobal Flags:")[0]!, words)];
-  for (const word of below) if (word !== "help") found.push(...(await flagsBelow(name, [...path, word])));
+  for (const word of below) if (word !== "help") found.push(...(await flagsBelow([...path, word])));
   return found;
 }
 
-async function outputOf(
-  program: Program,
-  args: readonly string[],
-): Promise<{ readonly code: number; readonly text: string }> {
-  let text = "";
-  const write = (part: string | Uint8Array): void => {
-    text += Buffer.from(part).toString();
-  };
-  const code = await program(args, { ...terminal({}), stdin: Readable.from([]), out: write, err: write });
-  return { code, text };
+/** Runs a command in this process. */
+async function run([name, ...args]: readonly string[]): Promise<{ readonly code: number; readonly text: string }> {
+  using printed = captureOutput();
+  const code = await COMMANDS.find((row) => row.name === name)!.start(args, {
+    programName: "quorate",
+    memory: undefined,
+  });
+  return { code, text: printed.stdout + printed.stderr };
 }
 
 /**

@@ -7,7 +7,7 @@
  *
  * The child's standard input is a pipe from this process, which never writes to it. When this process exits, even by
  * kill -9, the kernel closes the pipe. A member that was started by `quorate cluster member` then exits too
- * (exit-with-parent.ts).
+ * (cli/src/commands/serve-for-parent.ts).
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";

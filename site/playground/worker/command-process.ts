@@ -2,9 +2,9 @@
 import { Readable } from "node:stream";
 import type { ClientPlatform } from "@quorate/client/cluster";
 import type { Timer } from "@quorate/platform";
-import { runCommand } from "../../../packages/cli/src/command/command-tree.ts";
 import { EXIT, UsageError } from "../../../packages/cli/src/command/errors.ts";
-import { flagUsages } from "../../../packages/cli/src/command/flags.ts";
+import { flagUsages } from "../../../packages/cli/src/command/go-dialect.ts";
+import { runProgram } from "../../../packages/cli/src/command/run.ts";
 import { del, get, put } from "../../../packages/cli/src/commands/ctl/key-value.ts";
 import { lease } from "../../../packages/cli/src/commands/ctl/lease.ts";
 import { lock } from "../../../packages/cli/src/commands/ctl/lock-and-elect.ts";
@@ -15,7 +15,6 @@ import { ls } from "../../../packages/cli/src/commands/keys/ls.ts";
 import { revert } from "../../../packages/cli/src/commands/keys/revert.ts";
 import { undelete } from "../../../packages/cli/src/commands/keys/undelete.ts";
 import { SHARED_FLAGS } from "../../../packages/cli/src/session/global-flags.ts";
-import { ctlFormatter } from "../../../packages/cli/src/session/help-and-errors.ts";
 import { type CommandIo, outputOf } from "../../../packages/cli/src/session/session.ts";
 import { type CtlCommand, inSession } from "../../../packages/cli/src/session/session-command.ts";
 import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
@@ -149,11 +148,14 @@ async function runLine(line: string, io: CommandIo, cluster: CtlCommand): Promis
   const commands = all.map((each) => inSession(each, io));
   const root = { name: "ctl", summary: "These commands have the syntax of etcdctl.", commands };
   const names = commands.map(({ name }) => name).join(", ");
-  const formatter = {
-    ...ctlFormatter([{ title: "Commands", commands }], PROGRAM, SHARED_FLAGS, true),
+  const sections = [{ title: "Commands", commands }];
+  const dialect = {
+    ...ctlDialect({ program: PROGRAM, globalFlags: SHARED_FLAGS, showsHints: true, sections }),
     // The usual message suggests commands that the playground lacks.
-    unknownCommand: (word: string) =>
-      `Error: unknown command ${JSON.stringify(word)}\nThe playground has only these commands: ${names}, help.\n`,
+    unknownCommand: (word: string) => ({
+      text: `Error: unknown command ${JSON.stringify(word)}\nThe playground has only these commands: ${names}, help.\n`,
+      code: EXIT.error,
+    }),
   };
-  return runCommand({ root, path: PROGRAM, globalFlags: SHARED_FLAGS, formatter }, argumentsOf(line), outputOf(io));
+  return runProgram({ root, path: PROGRAM, globalFlags: SHARED_FLAGS, dialect }, argumentsOf(line), outputOf(io));
 }

@@ -10,7 +10,7 @@ import { isSharedByAll } from "@quorate/host/backups";
 import { DestinationFiles, type DestinationFilesOptions } from "@quorate/host/backups/destination-files";
 import { zonedTimeText } from "@quorate/platform/formats";
 import { printable } from "@quorate/platform/terminal-text";
-import type { Output } from "../history/output-format.ts";
+import type { Output } from "../session/output-format.ts";
 
 export interface PointInTimeRequest extends Pick<DestinationFilesOptions, "directory" | "environment" | "identities"> {
   readonly catalog: Catalog;

@@ -2,7 +2,7 @@
 
 import type { ObserverPin, OldClientList, Pins, RotationStatus } from "@quorate/host/pki/rotation-requests";
 import { utcTimeText } from "@quorate/platform/formats";
-import { alignedLines } from "../history/output-format.ts";
+import { alignedLines } from "../session/output-format.ts";
 
 /** `program` is what the user types to run `quorate`. */
 export function pinsLines({ members, observers, downIds }: Pins, program: string): string[] {

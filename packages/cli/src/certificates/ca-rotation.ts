@@ -3,6 +3,8 @@
  * carry out a rotation themselves (lifecycle/src/pki/rotation-controller.ts). This command only begins one and follows
  * it, so it can be interrupted and run again at any point.
  */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import { askOwnMember, OwnMemberError, OwnMemberUnreachable, ROUTES } from "@quorate/host/pki/own-key-requests";
 import {
   type DropOutcome,
@@ -12,16 +14,15 @@ import {
   type RotationRequest,
   type RotationStatus,
 } from "@quorate/host/pki/rotation-requests";
+import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError, throwAsFailure } from "../command/errors.ts";
-import type { OptionValues } from "../command/option-parser.ts";
+import type { FlagValues } from "../command/flags.ts";
+import { stepLines } from "../command/lines.ts";
+import { printLine } from "../command/output.ts";
 import { onVoter } from "../connection/member-on-this-host.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";
 import { oldClientsLines, pinsLines, waitingText } from "./ca-rotation-text.ts";
 import { operatorName } from "./registry-client.ts";
-import { printLine } from "../command/output.ts";
-import { stepLines } from "../command/lines.ts";
-import { confirmPlan } from "../command/confirmation.ts";
-import { setTimeout as sleep } from "node:timers/promises";
 
 const REQUEST_TIMEOUT_MS = 30_000;
 const REPORT_TIMEOUT_MS = 8000;
@@ -40,13 +41,13 @@ const STEPS = [
 type Ask = <Response>(request: RotationRequest) => Promise<Response>;
 
 /** Resolves with the exit code. Rejects with {@link CommandError} or UsageError. */
-export async function rotationCommand(values: OptionValues): Promise<number> {
+export async function rotationCommand(values: FlagValues): Promise<number> {
   const directory = onVoter("the built-in CA is rotated", values, (found) => found);
   const ask: Ask = (request) =>
     askOwnMember(directory, ROUTES.rotateCa.path, { ...request, user: operatorName() }, REQUEST_TIMEOUT_MS);
-  const drops = values["drop-old-clients"] === true;
+  const drops = values.isTrue("drop-old-clients");
   try {
-    if (values["rotate-ca"] === true && !(await rotate(ask, values, drops))) return 0;
+    if (values.isTrue("rotate-ca") && !(await rotate(ask, values, drops))) return 0;
     return drops ? await dropOldClients(ask, values) : 0;
   } catch (error) {
     return throwAsFailure(error as Error);
@@ -54,11 +55,11 @@ export async function rotationCommand(values: OptionValues): Promise<number> {
 }
 
 /** Resolves with false for --dry-run. */
-async function rotate(ask: Ask, values: OptionValues, drops: boolean): Promise<boolean> {
+async function rotate(ask: Ask, values: FlagValues, drops: boolean): Promise<boolean> {
   const { pins } = await ask<{ pins: Pins | null }>({ action: "plan" });
   if (pins === null) {
     printLine("A rotation of the CA has begun earlier, and is resumed.");
-    if (values["dry-run"] === true) return false;
+    if (values.isTrue("dry-run")) return false;
   } else {
     printLine([
       ...stepLines(STEPS),
@@ -119,7 +120,7 @@ async function printOldClients(ask: Ask): Promise<void> {
   ]);
 }
 
-async function dropOldClients(ask: Ask, values: OptionValues): Promise<number> {
+async function dropOldClients(ask: Ask, values: FlagValues): Promise<number> {
   const status = await statusBy(ask);
   if (status === null)
     throw new CommandError("the CA has never been rotated, so there are no old clients: --rotate-ca does that");

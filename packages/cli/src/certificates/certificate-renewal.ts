@@ -4,13 +4,17 @@
  * renewed client files (kubeconfig-like credentials files). Both operations are safe to repeat.
  */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { ClientFileSource } from "@quorate/client/client-file";
 import { expiresSoon } from "@quorate/health";
 import { requestRenewal } from "@quorate/host/pki/certificate-inspection";
 import { caCertificates, fromMsOf, signingCertificate, untilMsOf } from "@quorate/host/pki/local-ca";
 import { mayBeForged, storedListing } from "@quorate/host/pki/registry-view";
+import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError, throwAsFailure } from "../command/errors.ts";
-import type { OptionValues } from "../command/option-parser.ts";
+import type { FlagValues } from "../command/flags.ts";
+import { stepLines } from "../command/lines.ts";
+import { printLine } from "../command/output.ts";
 import { STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { onVoter, voterEndpoints } from "../connection/member-on-this-host.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";
@@ -19,10 +23,6 @@ import { clientFileRequestOf, newClientFile, replaceFile } from "./client-creden
 import { adviceFor, type PresentedCertificates, renewerOf, UPGRADE_ADVICE } from "./expiry-report.ts";
 import { revokedFileText } from "./issuance-report.ts";
 import { isOfLocalCluster, type LocalCa } from "./trust-check.ts";
-import { printLine } from "../command/output.ts";
-import { stepLines } from "../command/lines.ts";
-import { confirmPlan } from "../command/confirmation.ts";
-import { setTimeout as sleep } from "node:timers/promises";
 
 /**
  * The timeout for a member's certificate renewal. It allows for a member whose certificate has already expired. Such a
@@ -38,7 +38,7 @@ const POLL_INTERVAL_MS = 250;
  */
 export async function renewMembers(
   presentations: readonly PresentedCertificates[],
-  values: OptionValues,
+  values: FlagValues,
 ): Promise<boolean> {
   const namesOf = (those: readonly PresentedCertificates[]): string[] => [
     ...new Set(those.map(({ member }) => member)),
@@ -123,7 +123,7 @@ async function renew(before: readonly PresentedCertificates[], directory: string
 export async function renewFiles(
   paths: readonly string[],
   days: number | undefined,
-  values: OptionValues,
+  values: FlagValues,
 ): Promise<boolean> {
   const sources = paths.map((path) => new ClientFileSource(path));
   const local = localSigner(values);
@@ -186,7 +186,7 @@ function refuseRevoked(sources: readonly ClientFileSource[], directory: string):
   }
 }
 
-function localSigner(values: OptionValues): LocalCa {
+function localSigner(values: FlagValues): LocalCa {
   return onVoter("certificates are renewed", values, (directory) => ({
     directory,
     certificates: [signingCertificate(directory), ...caCertificates(directory)],

@@ -15,7 +15,7 @@ import { certificatesAt, readCachedMemberList } from "@quorate/host/pki/certific
 import { directoryWithData, fromMsOf, untilMsOf } from "@quorate/host/pki/local-ca";
 import { type Member, parseUrl } from "@quorate/membership";
 import { nullOnError } from "@quorate/platform";
-import type { OptionValues } from "../command/option-parser.ts";
+import type { FlagValues } from "../command/flags.ts";
 import {
   type ConnectionOptions,
   credentialsAsOf,
@@ -30,7 +30,7 @@ import { firstResponse } from "./registry-client.ts";
 /** The name is empty if the member has never started. */
 type Listed = Omit<Member, "id">;
 
-export async function scanCertificates(connection: ConnectionOptions, values: OptionValues): Promise<CertificateScan> {
+export async function scanCertificates(connection: ConnectionOptions, values: FlagValues): Promise<CertificateScan> {
   const asked = await membersAt(connection.addresses, connection.credentials);
   const known = typeof asked === "string" ? cachedMembersFor(connection, values) : asked;
   if (known !== null) return { presentations: await scanMembers(known), memberListError: null };
@@ -62,7 +62,7 @@ function membersAt(addresses: readonly Address[], credentials: Credentials): Pro
  * Returns the member list that the member on this machine has cached. Returns null if this machine has no member, or if
  * the given endpoints might belong to another cluster.
  */
-function cachedMembersFor(connection: ConnectionOptions, values: OptionValues): readonly Listed[] | null {
+function cachedMembersFor(connection: ConnectionOptions, values: FlagValues): readonly Listed[] | null {
   // The local member cannot be determined if there are several data directories, or that one belongs to another user.
   const directory =
     givenDirectory(values) ?? connection.kubeadm?.dataDirectory ?? nullOnError(() => directoryWithData(process.cwd()));

@@ -6,7 +6,7 @@
 import type { Credential, Revocation } from "@quorate/api/messages";
 import { quoted } from "@quorate/platform";
 import { utcTimeText } from "@quorate/platform/formats";
-import { alignedLines } from "../history/output-format.ts";
+import { alignedLines } from "../session/output-format.ts";
 import type { Listing } from "./registry-client.ts";
 
 const NAME_LENGTH_SHOWN = 64;

@@ -8,7 +8,7 @@ import { expiresSoon, remainingText } from "@quorate/health";
 import { fromMsOf, isBuiltInCa, isSignedBy, issuingCasOf, untilMsOf } from "@quorate/host/pki/local-ca";
 import { utcTimeText } from "@quorate/platform/formats";
 import { shellQuote } from "../connection/suggested-commands.ts";
-import { alignedLines } from "../history/output-format.ts";
+import { alignedLines } from "../session/output-format.ts";
 import { DAY_MS } from "./client-credentials-file.ts";
 
 /** The certificates that a member presents in the TLS handshake at one of its URLs. */

@@ -7,18 +7,13 @@ import { isBuiltInCa, isIssuedByBuiltInCa } from "@quorate/host/pki/local-ca";
 import { storedListing } from "@quorate/host/pki/registry-view";
 import { nullOnError } from "@quorate/platform";
 import { CommandError, UsageError } from "../command/errors.ts";
+import { FlagValues } from "../command/flags.ts";
 import { type ConnectionOptions, resolveConnection } from "../connection/connection-options.ts";
 import { shellQuote } from "../connection/suggested-commands.ts";
 import { listingLines, revokedText } from "./credential-table.ts";
 import type { CertificateFile, CertificateInventory } from "./expiry-report.ts";
-import {
-  endpointsClient,
-  isRejectedAsRevoked,
-  type Listing,
-  NoResponse,
-  ownMemberClient,
-  probe,
-} from "./registry-client.ts";
+import type { Listing } from "./registry-client.ts";
+import { endpointsClient, isRejectedAsRevoked, NoResponse, ownMemberClient, probe } from "./registry-client.ts";
 import { isOfLocalCluster, type LocalCa } from "./trust-check.ts";
 
 export interface IssuanceReport {
@@ -88,7 +83,7 @@ export function revokedFileText(path: string, credential: Credential, program: s
 async function isRejected(file: CertificateFile, { addresses }: ConnectionOptions): Promise<boolean | null> {
   if (!file.isClientFile) return null;
   try {
-    const own = await resolveConnection({ "client-file": file.name });
+    const own = await resolveConnection(FlagValues.of({ "client-file": file.name }));
     const failures = await Promise.all(addresses.filter(({ isTls }) => isTls).map((each) => probe(each, own)));
     if (failures.some((each) => each !== null && isRejectedAsRevoked(each))) return true;
     return failures.every((each) => each instanceof NoResponse) ? null : false;

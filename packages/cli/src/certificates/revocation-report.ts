@@ -4,7 +4,7 @@ import type { Confirmation, Credential, Revocation } from "@quorate/api/messages
 import { isAcknowledged } from "@quorate/lifecycle/pki/registry-quorum";
 import { utcTimeText } from "@quorate/platform/formats";
 import { shellQuote } from "../connection/suggested-commands.ts";
-import { counted } from "../history/output-format.ts";
+import { counted } from "../session/output-format.ts";
 import { shownName } from "./credential-table.ts";
 import type { RevocationOutcome } from "./registry-client.ts";
 

@@ -63,7 +63,7 @@ test("a name stays a name beside an unrelated file or directory, and with --kind
 
 test("a path that holds nothing to revoke gets one sentence", () => {
   const fails = (run: () => unknown, type: typeof UsageError | typeof CommandError, message: RegExp): void =>
-    assert.throws(run, (error: Error) => error.constructor === type && message.test(error.message));
+    assert.throws(run, (error: Error) => message.test(error.message) && error.constructor === type);
   fails(() => subjectOf("keys/web.pem", ""), UsageError, /does not exist; .* such as "web"$/);
   fails(() => subjectOf("./authority", ""), UsageError, /is a directory/);
   fails(() => subjectOf("/dev/zero", ""), UsageError, /neither a certificate nor a join token$/);

@@ -4,6 +4,7 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Confirmation } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
 import type { SelfReport } from "@quorate/health";
@@ -11,8 +12,10 @@ import { certificatesInFile } from "@quorate/host/pki/certificate-inspection";
 import { directoryWithCa, hasMember, unreadableDirectory } from "@quorate/host/pki/local-ca";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import { isAcknowledged } from "@quorate/lifecycle/pki/registry-quorum";
+import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError, UsageError } from "../command/errors.ts";
-import { type OptionValues, textOf } from "../command/option-parser.ts";
+import type { FlagValues } from "../command/flags.ts";
+import { printLine } from "../command/output.ts";
 import {
   type ConnectionOptions,
   clientFileOf,
@@ -36,9 +39,6 @@ import {
 } from "./registry-client.ts";
 import { adviceAfter, confirmationReport, planLines } from "./revocation-report.ts";
 import type { Subject } from "./revocation-subject.ts";
-import { printLine } from "../command/output.ts";
-import { confirmPlan } from "../command/confirmation.ts";
-import { setTimeout as sleep } from "node:timers/promises";
 
 /** After this command has revoked its own certificate: how long it waits for a member to reject that certificate. */
 const FIRST_REJECTION_TIMEOUT_MS = 30_000;
@@ -48,18 +48,18 @@ const POLL_INTERVAL_MS = 200;
 const OWN_CERTIFICATES = "with your own certificates, revoke by --client-crl-file and --peer-crl-file";
 
 /** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandError}. */
-export async function revoke(subject: Subject, values: OptionValues): Promise<number> {
+export async function revoke(subject: Subject, values: FlagValues): Promise<number> {
   const connection = isRemote(values) ? await resolveConnection(values) : null;
   const directory = connection === null ? localDirectory(values) : null;
   const client = connection === null ? ownMemberClient(directory!) : endpointsClient(connection);
   const plan = await client.revoke({ ...subject, dryRun: true });
   const isOwn = connection !== null && coversCertificate(plan, ownCertificateOf(values));
-  const where = textOf(values, "data-dir");
+  const where = values.optional("data-dir");
   const flags = where === undefined ? connectionFlags(values, null) : [`--data-dir=${shellQuote(where)}`];
   const commandFor = (words: string, isLocalOnly = false): string =>
     [ownCommand(), "cluster", words, ...(isOwn || (isLocalOnly && connection !== null) ? [] : flags)].join(" ");
 
-  if (isOwn || values["dry-run"] === true) {
+  if (isOwn || values.isTrue("dry-run")) {
     printLine(planLines(plan, "This revokes"));
     if (isOwn)
       printLine("That includes the certificate that this command uses. A new one is issued on a voter's machine.");
@@ -77,16 +77,15 @@ export async function revoke(subject: Subject, values: OptionValues): Promise<nu
 }
 
 /** True if flags or environment variables select endpoints. --data-dir takes precedence over the variables. */
-function isRemote(values: OptionValues): boolean {
-  if (values["data-dir"] === undefined)
-    return setting(values, "endpoints") !== undefined || clientFileOf(values) !== null;
-  const other = ["endpoints", "client-file"].find((each) => values[each] !== undefined);
+function isRemote(values: FlagValues): boolean {
+  if (!values.isSet("data-dir")) return setting(values, "endpoints") !== undefined || clientFileOf(values) !== null;
+  const other = ["endpoints", "client-file"].find((each) => values.isSet(each));
   if (other !== undefined) throw new UsageError(`--data-dir and --${other} each select a cluster: give one of them`);
   return false;
 }
 
 /** Finds this machine's member. There is no fallback to the default endpoint, which might be another cluster's. */
-function localDirectory(values: OptionValues): string {
+function localDirectory(values: FlagValues): string {
   const given = givenDirectory(values);
   const directory = directoryWithCa(given, process.cwd());
   if (directory !== null) return directory;
@@ -104,7 +103,7 @@ function localDirectory(values: OptionValues): string {
 }
 
 /** Returns the certificate that this command presents, if the user has named one. */
-function ownCertificateOf(values: OptionValues): X509Certificate | null {
+function ownCertificateOf(values: FlagValues): X509Certificate | null {
   const path = setting(values, "cert");
   return path === undefined
     ? (clientFileOf(values)?.file.certificate ?? null)

@@ -6,8 +6,8 @@
  * prints (completion.ts). So they stay correct when the program is upgraded.
  */
 
-import { COMPLETION_REQUEST } from "../commands/table.ts";
-import type { Command } from "./command-tree.ts";
+import type { Command } from "./command.ts";
+import { COMPLETION_REQUEST } from "./command.ts";
 import { flagError } from "./errors.ts";
 import { writeOut } from "./output.ts";
 

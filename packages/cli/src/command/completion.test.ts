@@ -1,15 +1,6 @@
 import assert from "node:assert/strict";
-import { PassThrough } from "node:stream";
 import { test } from "node:test";
-import { runAdminCommand } from "../commands/admin-commands.ts";
-import { COMMANDS } from "../commands/cluster/cluster.ts";
-import { offerForCluster } from "../commands/cluster/shell-completion.ts";
-import { ctl } from "../commands/ctl/ctl.ts";
-import { completeServeFlags } from "../commands/serve-completion.ts";
-import { COMPLETION_REQUEST } from "../commands/table.ts";
-import { utl } from "../commands/utl/utl.ts";
-import type { CommandIo } from "../session/session.ts";
-import type { CommandGroup } from "./command-tree.ts";
+import type { CommandGroup } from "./command.ts";
 import { candidatesFor, formatCandidates } from "./completion.ts";
 import { flag } from "./flags.ts";
 
@@ -55,47 +46,4 @@ test("Quorate's completion scripts also get global flags, and flags where nothin
 
 test("a candidate's description follows a tab", () => {
   assert.equal(formatCandidates(candidatesFor(ROOT, GLOBAL, ["g"]), true).out, "get\tGets\n:4\n");
-});
-
-const printed: string[] = [];
-const output = { stdout: (text: string) => void printed.push(text), stderr: () => {} };
-const io: CommandIo = {
-  environment: {},
-  stdin: new PassThrough(),
-  showsHints: false,
-  isInteractive: false,
-  progress: { columns: null, write: output.stderr },
-  out: (bytes) => output.stdout(String(bytes)),
-  err: output.stderr,
-  askPassword: async () => "",
-};
-
-/** Returns the completion candidates without their descriptions. */
-async function candidatesFrom(answer: () => unknown): Promise<string> {
-  printed.length = 0;
-  await answer();
-  const lines = printed.join("").split("\n").slice(0, -2);
-  return lines.map((line) => line.replace(/\t.*/, "")).join(" ");
-}
-
-test("each subcommand completes its own flags", async () => {
-  const cluster = (...words: string[]): (() => void) => {
-    return () => offerForCluster(words, COMMANDS, output);
-  };
-  const cases: readonly (readonly [() => unknown, string])[] = [
-    [() => completeServeFlags(["--initial-cluster-"], [], output), "--initial-cluster-state --initial-cluster-token"],
-    // Quorate ignores this flag, so it is not suggested.
-    [() => completeServeFlags(["--max-w"], [], output), ""],
-    [cluster("st"), "start status stop"],
-    [cluster("up", "--members", "3", "--"), "--base-port --data-dir --help --observers --restart --server --verbose"],
-    [cluster("status", "-w", ""), "table json"],
-    [cluster("up", "--", "--initial-"), "--initial-election-tick-advance"],
-    [() => runAdminCommand("exec", [COMPLETION_REQUEST, "--lo"], io), "--lock"],
-    [() => runAdminCommand("exec", [COMPLETION_REQUEST, "--lock", "a", "--on"], io), "--once-per"],
-    [() => runAdminCommand("exec", [COMPLETION_REQUEST, "--lock", "a", "--endp"], io), "--endpoints"],
-    [() => utl([COMPLETION_REQUEST, "snapshot", "restore", "--bump"], output), "--bump-revision"],
-    [() => ctl([COMPLETION_REQUEST, "get", "--endp"], "quorate ctl", io), "--endpoints"],
-    [() => ctl([COMPLETION_REQUEST, "s"], "quorate", io), "serve snapshot space"],
-  ];
-  for (const [answer, candidates] of cases) assert.equal(await candidatesFrom(answer), candidates);
 });

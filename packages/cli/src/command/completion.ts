@@ -7,20 +7,20 @@
  * names.
  */
 
-import { COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "../commands/table.ts";
 import {
+  COMPLETION_REQUEST,
   type Command,
   type CommandGroup,
+  type Dialect,
   findCommand,
-  firstWord,
-  HELP,
   HELP_COMMAND,
-  helpFlagOf,
+  loadRow,
   type Output,
-  TERMINAL,
-} from "./command-tree.ts";
+  type Program,
+} from "./command.ts";
 import { UsageError } from "./errors.ts";
-import { type Flag, type FlagValues, readFlags } from "./flags.ts";
+import { type Flag, type FlagValues, HELP, helpFlagOf } from "./flags.ts";
+import { firstWord, flagNamed, type ParsedArguments, readFlags } from "./parser.ts";
 
 /** The hidden completion commands of etcdctl. The second one omits descriptions. */
 const COMPLETE: readonly string[] = ["__complete", "__completeNoDesc"];
@@ -32,34 +32,43 @@ export interface CompletableGroup extends Omit<CommandGroup, "commands"> {
   readonly commands: readonly (CompletableCommand | CompletableGroup)[];
 }
 
-/** Like {@link handleCompletionRequest}, for one command of `quorate`. `args` are the arguments after its name. */
-export function handleCommandCompletion(
-  command: CompletableCommand | CompletableGroup,
-  globalFlags: readonly Flag[],
-  [first = "", ...words]: readonly string[],
-  output: Output = TERMINAL,
-): boolean {
-  const root = { name: "quorate", summary: "", commands: [command] };
-  return handleCompletionRequest(root, globalFlags, [first, command.name, ...words], output);
+export function isCompletionRequest(word: string | undefined): boolean {
+  return word === COMPLETION_REQUEST || COMPLETE.includes(word ?? "");
 }
 
-/** If `args` are a completion request from a shell, prints the candidates and returns true. */
-export function handleCompletionRequest(
-  root: CompletableGroup,
-  globalFlags: readonly Flag[],
+/** If `args` are a completion request from a shell, prints the candidates and resolves with true. */
+export async function answerCompletionRequest(
+  { root, globalFlags = [], dialect }: Program,
   args: readonly string[],
   output: Output,
-): boolean {
+): Promise<boolean> {
   const at = firstWord(args, globalFlags);
-  const first = args[at];
+  const request = args[at];
   const words = args.toSpliced(at, 1);
-  if (first === undefined || at >= words.length) return false;
-  if (first !== COMPLETION_REQUEST && !COMPLETE.includes(first)) return false;
-  const candidates = candidatesFor(root, globalFlags, words, first === COMPLETION_REQUEST);
-  const { out, err } = formatCandidates(candidates, first !== COMPLETE[1]);
+  if (!isCompletionRequest(request) || at >= words.length) return false;
+
+  const candidates = candidatesFor(
+    await completable(root, dialect),
+    globalFlags,
+    words,
+    request === COMPLETION_REQUEST,
+  );
+  const { out, err } = formatCandidates(candidates, request !== COMPLETE[1]);
   output.stdout(out);
   output.stderr(err);
   return true;
+}
+
+/** Resolves with the group as a shell sees it: its rows loaded, and without hidden flags. */
+async function completable(group: CommandGroup, dialect: Dialect): Promise<CompletableGroup> {
+  const commands = group.commands.map(async (each) => {
+    if ("commands" in each) return completable(each, dialect);
+
+    const command = "load" in each ? await loadRow(each) : each;
+    const flags = command.flags?.filter(({ help }) => help !== undefined) ?? [];
+    return { ...command, flags: flags.map((flag) => ({ ...flag, help: dialect.brief?.(flag.help!) ?? flag.help! })) };
+  });
+  return { ...group, commands: await Promise.all(commands) };
 }
 
 /** Completion candidates. Each line is a word, optionally followed by a tab and a description. */
@@ -105,7 +114,7 @@ export function candidatesFor(
   while ("commands" in node) {
     const at = firstWord(rest, [...(node.flags ?? []), ...inherited, ...globalFlags]);
     const found: CompletableCommand | CompletableGroup | null =
-      rest[at] === undefined ? null : findCommand(node, rest[at]);
+      rest[at] === undefined ? null : findCommand(node.commands, rest[at]);
     if (found === null && rest[at] !== undefined && node === root) {
       return { ...NOTHING, problem: `unable to find a command for arguments: [${rest.join(" ")}]` };
     }
@@ -116,11 +125,17 @@ export function candidatesFor(
   }
   if (wantsHelp) return { lines: commandsIn(node, root, last), takesFiles: false };
 
+  const passedOn = "commands" in node ? undefined : node.flagsAfterDashes;
+  if (passedOn !== undefined && rest.includes("--")) {
+    const afterDashes = rest.slice(rest.indexOf("--") + 1);
+    return candidatesFor({ ...root, commands: [passedOn] }, [], [passedOn.name, ...afterDashes, last], isExtended);
+  }
+
   const own = [...(node.flags ?? []), ...(node === root ? [] : [helpFlagOf(node.name)])];
   const flags = [...own, ...inherited, ...globalFlags, HELP];
   const pendingFlag = flagBefore(flags, rest, last);
   if (pendingFlag !== undefined && !last.startsWith("-")) rest.pop();
-  let read: ReturnType<typeof readFlags>;
+  let read: ParsedArguments;
   try {
     read = readFlags(flags, rest);
   } catch (error) {
@@ -135,7 +150,7 @@ export function candidatesFor(
       const offered = [inherited, own, isExtended ? globalFlags : []];
       return { lines: offered.flatMap((each) => flagsIn(each, values, last)), takesFiles: false };
     }
-    if (isExtended && !("commands" in node) && (node.operands ?? "") === "") {
+    if (isExtended && !("commands" in node) && (node.runsProgram || (node.operands ?? "") === "")) {
       return { lines: last === "" ? flagsIn(own, values, "--") : [], takesFiles: false };
     }
   }
@@ -151,7 +166,7 @@ const NOTHING: Candidates = { lines: [], takesFiles: true };
 /** Returns the flag whose value is being completed, as in `--order=A` or `--order A`. */
 function flagBefore(flags: readonly Flag[], words: readonly string[], last: string): Flag | undefined {
   const typed = last.startsWith("-") ? (/^(.*?)=/.exec(last)?.[1] ?? "") : (words.at(-1) ?? "");
-  const flag = flags.find(({ name, short }) => typed === `--${name}` || (short !== undefined && typed === `-${short}`));
+  const flag = flagNamed(flags, typed);
   return flag?.type === "bool" && !last.startsWith("-") ? undefined : flag;
 }
 
@@ -173,20 +188,4 @@ function flagsIn(flags: readonly Flag[], values: FlagValues, prefix: string): st
       const forms = [`--${name}`, ...(short === undefined ? [] : [`-${short}`])];
       return forms.filter((form) => form.startsWith(prefix)).map((form) => `${form}\t${help}`);
     });
-}
-
-/**
- * Returns the command tree of `quorate` itself: its subcommands, and the `ctl` commands that also work without the word
- * `ctl`.
- */
-export function withSubcommands(ctl: CompletableGroup): CompletableGroup {
-  const parts = new Map<string, CompletableCommand>();
-  for (const [words, does] of SUBCOMMANDS) {
-    const [name] = words.split(" ") as [string];
-    const others = parts.get(name)?.summary;
-    const summary = others === undefined ? does : `${others}; ${does}`;
-    parts.set(name, { name, summary });
-  }
-  const short = ctl.commands.filter(({ name }) => SHORT_COMMANDS.includes(name));
-  return { ...ctl, commands: [...parts.values(), ...short] };
 }

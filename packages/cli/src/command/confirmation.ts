@@ -1,6 +1,7 @@
 /** The question that a command asks after it has printed its plan, and before it changes a cluster or its keys. */
 import { CommandError, EXIT, UsageError } from "./errors.ts";
-import { type Flag, type FlagValues, flag } from "./flags.ts";
+import type { Flag } from "./flags.ts";
+import { type FlagValues, flag } from "./flags.ts";
 
 export const DRY_RUN_FLAG: Flag = { name: "dry-run", type: "bool", help: "Show the plan without changing anything." };
 export const YES_FLAG: Flag = { name: "yes", type: "bool", short: "y", help: "Do not ask for confirmation." };

@@ -1,4 +1,4 @@
-/** How a command fails: it throws one of these errors, and the dialect of its program (dialect.ts) prints it. */
+/** How a command fails: it throws one of these errors, and the dialect of its program (command.ts) prints it. */
 import type { Lines } from "./lines.ts";
 
 /** Exit codes of etcd's tools. */

@@ -5,16 +5,17 @@ import { closeSync, openSync } from "node:fs";
 import { devNull } from "node:os";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
-import { printLine } from "./output.ts";
 
 const LINE_COUNT = 50_000;
+const DISPATCH = JSON.stringify(import.meta.resolve("../commands/dispatch.ts"));
 
 test("a long plan is fully delivered to a slow reader before the process exits", async () => {
   const program = `
-    const { flushOutput, printLine } = await import(${JSON.stringify(new URL("./confirmation.ts", import.meta.url))});
+    const { printLine } = await import(${JSON.stringify(new URL("./output.ts", import.meta.url))});
+    // Opening the stream makes the pipe non-blocking.
+    process.stdout;
+    process.stderr.write("begun");
     for (let i = 0; i < ${LINE_COUNT}; i++) printLine("put a key with a value");
-    process.stderr.write("said");
-    await flushOutput();
     process.exit();`;
   const child = spawn(process.execPath, ["--input-type=module", "--eval", program]);
   await once(child.stderr, "data");
@@ -23,10 +24,9 @@ test("a long plan is fully delivered to a slow reader before the process exits",
 
 test("a command runs to its end, without a stack trace, if the reader of its output has left", async () => {
   const program = `
-    const { cluster } = await import(${JSON.stringify(new URL("../commands/cluster/cluster.ts", import.meta.url))});
+    const { dispatch } = await import(${DISPATCH});
     for await (const _ of process.stdin);
-    await cluster(["help"]);
-    await new Promise((resolve) => process.stdout.write("a later step", resolve));
+    await dispatch(["cluster", "help"], "quorate");
     setImmediate(() => process.stderr.write("done"));`;
   const child = spawn(process.execPath, ["--no-warnings", "--input-type=module", "--eval", program]);
   await once(child.stdout.destroy(), "close");
@@ -36,8 +36,8 @@ test("a command runs to its end, without a stack trace, if the reader of its out
 
 test("a command whose output cannot be written says so, and exits with 1", () => {
   const program = `
-    const { cluster } = await import(${JSON.stringify(new URL("../commands/cluster/cluster.ts", import.meta.url))});
-    process.exit(await cluster(["help"]));`;
+    const { dispatch } = await import(${DISPATCH});
+    process.exit(await dispatch(["cluster", "help"], "quorate"));`;
   const readOnly = openSync(devNull, "r");
   const args = ["--no-warnings", "--input-type=module", "--eval", program];
   const { status, stderr } = spawnSync(process.execPath, args, { stdio: ["ignore", readOnly, "pipe"] });

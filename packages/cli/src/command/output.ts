@@ -14,27 +14,32 @@ import { type Lines, printableLines } from "./lines.ts";
  * - "stop": it exits with 0 if the reader has left, as `head` does. Any other error, such as a full disk, fails it.
  * - "outlive-reader": it goes on if the reader has left, so that its exit code says what it has done. Any other error
  *   fails it.
- * - "finish": it goes on after any error, so that a change of several steps is not left half done. See {@link outputError}.
+ * - "finish": it goes on after any error, so that a change of several steps is not left half done.
  */
 export type OutputPolicy = "stop" | "outlive-reader" | "finish";
 
-let policy: OutputPolicy = "stop";
-let firstError: NodeJS.ErrnoException | null = null;
+class StandardOutput {
+  policy: OutputPolicy = "stop";
+  /** The first error of a write. Its code is "EPIPE" if the reader has left. */
+  error: NodeJS.ErrnoException | null = null;
 
-/** Sets the policy for the rest of the process. Default: "stop". */
-export function setOutputPolicy(chosen: OutputPolicy): void {
-  policy = chosen;
+  write(data: string | Uint8Array): void {
+    const error = writeFully(1, data);
+    if (error === null) return;
+
+    this.error ??= error;
+    if (this.policy === "finish") return;
+    if (error.code !== "EPIPE") throw new CommandError(`the output cannot be written: ${error.message}`);
+    if (this.policy === "stop") exitCommand(0);
+  }
 }
+
+/** The process has one. run.ts sets its policy. */
+export const standardOutput: StandardOutput = new StandardOutput();
 
 /** Writes to standard output unchanged. If that fails, exits, throws CommandError or returns, as the policy says. */
 export function writeOut(data: string | Uint8Array): void {
-  const error = writeFully(1, data);
-  if (error === null) return;
-
-  firstError ??= error;
-  if (policy === "finish") return;
-  if (error.code !== "EPIPE") throw new CommandError(`the output cannot be written: ${error.message}`);
-  if (policy === "stop") exitCommand(0);
+  standardOutput.write(data);
 }
 
 /** Writes to standard error unchanged. An error is ignored, because there is nowhere to report it. */
@@ -50,11 +55,6 @@ export function printLine(lines: Lines): void {
 /** Like {@link printLine}, to standard error. */
 export function printWarning(lines: Lines): void {
   writeErr(`${printableLines(lines)}\n`);
-}
-
-/** Returns the first error of standard output, or null. Its code is "EPIPE" if the reader has left. */
-export function outputError(): NodeJS.ErrnoException | null {
-  return firstError;
 }
 
 function writeFully(descriptor: number, data: string | Uint8Array): NodeJS.ErrnoException | null {

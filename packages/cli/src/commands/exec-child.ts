@@ -12,7 +12,7 @@ import type { Writable } from "node:stream";
 import { isatty } from "node:tty";
 import { realTimers } from "@quorate/client/machine";
 import { reasonOf } from "../command/go-formatting.ts";
-import { ignoresHangup, withInheritedNohup } from "../command/launcher-environment.ts";
+import { withInheritedNohup } from "../command/launcher-environment.ts";
 import { printWarning } from "../command/output.ts";
 import { onSignals } from "../command/signals.ts";
 

@@ -47,6 +47,8 @@ const MARGIN_MS = 1_000;
  */
 export const exec: CtlCommand = {
   name: "exec",
+  runsProgram: true,
+  ignoresLocalCluster: true,
   hidesFlags: true,
   operands: "[flags] --lock NAME -- COMMAND [ARGUMENT ...]",
   summary: "Runs a command while it holds a lock",

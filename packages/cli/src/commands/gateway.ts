@@ -1,19 +1,10 @@
 /** `quorate gateway`: a TCP proxy in front of a cluster, with the flags of `etcd gateway`. */
 import { readEndpoints } from "@quorate/client/cluster";
 import { parseDurationMs } from "@quorate/platform";
-import {
-  type Command,
-  type CommandGroup,
-  commandList,
-  type HelpFormatter,
-  helpFlagOf,
-  type Output,
-  runCommand,
-  TERMINAL,
-} from "../command/command-tree.ts";
-import { handleCompletionRequest } from "../command/completion.ts";
-import { CommandError, EXIT } from "../command/errors.ts";
-import { type FlagValues, flag, flagUsages } from "../command/flags.ts";
+import type { Command, CommandGroup, Dialect, Program } from "../command/command.ts";
+import { CommandError } from "../command/errors.ts";
+import { type FlagValues, flag, helpFlagOf } from "../command/flags.ts";
+import { commandList, flagUsages, goDialect } from "../command/go-dialect.ts";
 
 /** The delay that etcd uses if --retry-delay is 0. */
 const RETRY_DELAY_OF_ZERO_MS = 5 * 60_000;
@@ -58,15 +49,6 @@ const start: Command = {
 
 const ROOT: CommandGroup = { name: "gateway", summary: "A TCP proxy in front of a cluster", commands: [start] };
 
-/**
- * Runs `quorate gateway`. Resolves with 0 after printing help and with 1 if the start fails. It never resolves once the
- * gateway is running.
- */
-export function gateway(args: readonly string[], output: Output = TERMINAL): Promise<number> {
-  if (handleCompletionRequest(ROOT, [], args, output)) return Promise.resolve(EXIT.ok);
-  return runCommand({ root: ROOT, path: "quorate gateway", globalFlags: [], formatter: FORMATTER }, args, output);
-}
-
 function listenAddressOf(text: string): { listenHost: string; listenPort: number } {
   const [, inBrackets, host, port] =
     /^(?:(?:https?|tcp):\/\/)?(?:\[(.+)\]|([^:/\s]*)):(\d{1,5})\/?$/.exec(text.trim()) ?? [];
@@ -90,14 +72,15 @@ function retryDelayMsOf(values: FlagValues): number {
   return delayMs === 0 ? RETRY_DELAY_OF_ZERO_MS : Math.max(delayMs, RETRY_DELAY_MS_MIN);
 }
 
-const FORMATTER: HelpFormatter = {
+const DIALECT: Dialect = goDialect({
   commandHelp: ({ name, description, flags = [] }, path) =>
     `${description}\n\nUsage:\n  ${path} [flags]\n\nFlags:\n${flagUsages([...flags, helpFlagOf(name)])}`,
   groupHelp: ({ summary, commands }, path) =>
     `${summary}\n\nUsage:\n  ${path} [command]\n\nAvailable Commands:\n${commandList(commands)}\n` +
     `Use "${path} [command] --help" for more information about a command.\n`,
-  usage: (page) => page,
-  usageError: (message, help) => `Error: ${message}\n${help}`,
+  syntaxError: (message, help) => `Error: ${message}\n${help}`,
   unknownCommand: (word, _root, path) =>
     `Error: unknown command ${JSON.stringify(word)}; did you mean "${path} start"?\n`,
-};
+});
+
+export const GATEWAY: Program = { root: ROOT, path: "quorate gateway", dialect: DIALECT };

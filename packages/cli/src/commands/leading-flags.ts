@@ -1,7 +1,7 @@
 /** Lets global flags precede the command, as etcdctl does: `quorate --endpoints=X get KEY`. */
 import { nullOnError } from "@quorate/platform";
-import { firstWord } from "../command/command-tree.ts";
-import { type Flag, readFlags } from "../command/flags.ts";
+import type { Flag } from "../command/flags.ts";
+import { firstWord, readFlags } from "../command/parser.ts";
 import { GLOBAL_FLAGS } from "../session/global-flags.ts";
 
 /** The commands that are dispatched by their second word, before any flag is parsed. */

@@ -1,14 +1,21 @@
-/** Rejects the commands that cannot work on Windows. main.ts loads this file only on Windows. */
+/** Rejects the commands that cannot work on Windows. dispatch.ts loads this file only on Windows. */
 import { NOT_ON_WINDOWS } from "@quorate/platform";
-import { COMPLETION_REQUEST } from "./table.ts";
+import { COMPLETION_REQUEST } from "../command/command.ts";
+import { printWarning } from "../command/output.ts";
 
 /** The `quorate cluster` commands that start members or write to their data directories. */
 const WITH_MEMBERS = ["up", "start", "add", "member", "rescue", "restore"];
 /** The `quorate utl` commands that need no data directory. */
 const WITHOUT_DIRECTORY = ["status", "version", "completion", "help", "__complete", "__completeNoDesc"];
 
-/** Returns why the command is unsupported on Windows, or null if it may run. */
-export function unsupportedOnWindowsReason(command: string | undefined, args: readonly string[]): string | null {
+/** Says why the command is unsupported on Windows, and returns true; returns false if it may run. */
+export function refusesOnWindows(command: string, args: readonly string[]): boolean {
+  const reason = unsupportedReason(command, args);
+  if (reason !== null) printWarning(`quorate: ${reason}`);
+  return reason !== null;
+}
+
+function unsupportedReason(command: string, args: readonly string[]): string | null {
   if (args[0] === COMPLETION_REQUEST || args.some((word) => /^--?(h|help)$/.test(word))) return null;
   switch (command) {
     case "serve":

@@ -13,7 +13,9 @@ import { directoryWithCa, divergedDirectory, hasRunningMember, ownCertificates }
 import { existsForThisUser } from "@quorate/host/system/file-lookup";
 import { ClientTls } from "@quorate/host/tls/client-tls";
 import { UsageError } from "../command/errors.ts";
-import { type OptionTable, type OptionValues, textOf } from "../command/option-parser.ts";
+import type { Flag } from "../command/flags.ts";
+import { FlagValues } from "../command/flags.ts";
+import { writeErr } from "../command/output.ts";
 import {
   type ClientFileChoice,
   chooseClientFile,
@@ -33,40 +35,60 @@ import {
   otherEndpointsOf,
 } from "./kubeadm/kubeadm-member.ts";
 import { DIRECTORY_DEFAULT } from "./suggested-commands.ts";
-import { writeErr } from "../command/output.ts";
 
-export const CONNECTION_OPTIONS: OptionTable = {
-  "client-file": {
+export const LOGIN_FLAGS: readonly Flag[] = [
+  {
+    name: "user",
     type: "string",
-    value: "FILE",
-    help: "Endpoints and client credentials in one file (like a kubeconfig), from quorate cluster client. Default: $QUORATE_CLIENT_FILE.",
-  },
-  endpoints: {
-    type: "string",
-    value: "127.0.0.1:2379",
-    help:
-      "Members to connect to, separated by commas; the other members are discovered through them. Default: $ETCDCTL_ENDPOINTS, or the " +
-      "cluster that quorate cluster up runs from this directory, or the member that kubeadm runs here.",
-  },
-  cacert: {
-    type: "string",
-    value: "FILE",
-    help: "The CA certificates that verify the members' certificates. Default: $ETCDCTL_CACERT.",
-  },
-  cert: {
-    type: "string",
-    value: "FILE",
-    help: "The client certificate, if the members require one (mTLS). Default: $ETCDCTL_CERT.",
-  },
-  key: { type: "string", value: "FILE", help: "The key of that certificate. Default: $ETCDCTL_KEY." },
-  "insecure-skip-tls-verify": { type: "boolean", help: "Do not verify the members' certificates." },
-  user: {
-    type: "string",
-    value: "NAME[:PASSWORD]",
+    placeholder: "NAME[:PASSWORD]",
     help: "The user to log in as, if authentication is enabled. Default: $ETCDCTL_USER.",
   },
-  password: { type: "string", value: "PASSWORD", help: "The user's password. Default: $ETCDCTL_PASSWORD." },
+  {
+    name: "password",
+    type: "string",
+    placeholder: "PASSWORD",
+    help: "The user's password. Default: $ETCDCTL_PASSWORD.",
+  },
+];
+
+const ENDPOINTS_FLAG: Flag = {
+  name: "endpoints",
+  type: "string",
+  placeholder: "127.0.0.1:2379",
+  help:
+    "Members to connect to, separated by commas; the other members are discovered through them. Default: $ETCDCTL_ENDPOINTS, or the " +
+    "cluster that quorate cluster up runs from this directory, or the member that kubeadm runs here.",
 };
+
+export const CONNECTION_FLAGS: readonly Flag[] = [
+  {
+    name: "client-file",
+    type: "string",
+    placeholder: "FILE",
+    help: "Endpoints and client credentials in one file (like a kubeconfig), from quorate cluster client. Default: $QUORATE_CLIENT_FILE.",
+  },
+  ENDPOINTS_FLAG,
+  {
+    name: "cacert",
+    type: "string",
+    placeholder: "FILE",
+    help: "The CA certificates that verify the members' certificates. Default: $ETCDCTL_CACERT.",
+  },
+  {
+    name: "cert",
+    type: "string",
+    placeholder: "FILE",
+    help: "The client certificate, if the members require one (mTLS). Default: $ETCDCTL_CERT.",
+  },
+  { name: "key", type: "string", placeholder: "FILE", help: "The key of that certificate. Default: $ETCDCTL_KEY." },
+  { name: "insecure-skip-tls-verify", type: "bool", help: "Do not verify the members' certificates." },
+  ...LOGIN_FLAGS,
+];
+
+/** Returns {@link CONNECTION_FLAGS} with another help text for --endpoints. */
+export function connectionFlagsWithHelp(endpointsHelp: string): Flag[] {
+  return CONNECTION_FLAGS.map((flag) => (flag === ENDPOINTS_FLAG ? { ...flag, help: endpointsHelp } : flag));
+}
 
 export interface ConnectionOptions {
   /** The endpoints to connect to. Never empty. */
@@ -94,7 +116,7 @@ export const STATUS_TIMEOUTS = { timeoutMs: 2000, recheckDelayMs: 1000 } as cons
  * a command that does not log in, and so needs no password for $ETCDCTL_USER.
  */
 export async function resolveConnection(
-  values: OptionValues,
+  values: FlagValues,
   {
     allowExpired = false,
     ignoresUser = false,
@@ -129,13 +151,13 @@ export async function resolveConnection(
  * The member whose certificate a command uses, if {@link withSecureLoopback} has found one for it. It is kept for the
  * lifetime of the process, which runs one command, because that command asks for its credentials in many places.
  */
-const LOOPBACK_MEMBERS: WeakMap<OptionValues, LoopbackMember> = new WeakMap();
+const LOOPBACK_MEMBERS: WeakMap<FlagValues, LoopbackMember> = new WeakMap();
 
 /**
  * Returns `endpoints` with TLS, if they are the loopback port and that needs a certificate which this user can read. The
  * credentials for `values` then have that certificate.
  */
-export async function withSecureLoopback(endpoints: string, values: OptionValues): Promise<string> {
+export async function withSecureLoopback(endpoints: string, values: FlagValues): Promise<string> {
   const member = hasTlsFiles(values) ? null : await memberAtLoopback(endpoints, givenDirectory(values));
   if (member === null) return endpoints;
 
@@ -148,7 +170,7 @@ export async function withSecureLoopback(endpoints: string, values: OptionValues
  * {@link resolveConnection}. Under kubeadm, the process's environment also gets the manifest's backup settings.
  */
 export async function defaultConnectionFlags(dataDirectory?: string): Promise<string[]> {
-  const values = dataDirectory === undefined ? {} : { "data-dir": dataDirectory };
+  const values = FlagValues.of({ "data-dir": dataDirectory });
   const known = (await endpointsOfLocalCluster()) ?? (await peerEndpointsIfDiverged(givenDirectory(values)));
 
   const kubeadm = known === null ? await kubeadmMemberFor(values, null) : undefined;
@@ -165,12 +187,12 @@ export async function kubeadmConnectionFlags(): Promise<string[]> {
   // A user in the directory of a development cluster does not mean Kubernetes' store.
   if (existsForThisUser(resolve(DIRECTORY_DEFAULT, "cluster.json"))) return [];
 
-  const kubeadm = await kubeadmMemberFor({}, null);
+  const kubeadm = await kubeadmMemberFor(FlagValues.of({}), null);
   return kubeadm === undefined ? [] : connectionFlagsFor(kubeadm);
 }
 
 /** Returns kubeadm's member if the command means its cluster. `known` are the endpoints from any other source. */
-async function kubeadmMemberFor(values: OptionValues, known: string | null): Promise<KubeadmMember | undefined> {
+async function kubeadmMemberFor(values: FlagValues, known: string | null): Promise<KubeadmMember | undefined> {
   // With certificates of the user's, the default endpoint is reached with TLS, and needs no other setting.
   const chosen = known ?? (hasTlsFiles(values) ? DEFAULT_ENDPOINT : null);
   const urlOf = (address: Address): string => `${address.isTls ? "https" : "http"}://${addressText(address)}`;
@@ -186,7 +208,7 @@ async function endpointsOfKubeadm(member: KubeadmMember): Promise<string> {
   return (await peerEndpointsIfDiverged(dataDirectory)) ?? [clientUrls[0], ...others].join();
 }
 
-function addressesOf(endpoints: string, values: OptionValues): Address[] {
+function addressesOf(endpoints: string, values: FlagValues): Address[] {
   const texts = endpoints.split(",").filter((text) => text !== "");
   return texts.map((text) => addressOf(text, values));
 }
@@ -219,11 +241,11 @@ async function endpointsOfLocalCluster(): Promise<string | null> {
  * Returns the credentials from flags, environment variables and this machine's member. Any client file (a
  * kubeconfig-like credentials file) is ignored. Throws {@link UsageError}.
  */
-export function credentialsOf(values: OptionValues): Credentials {
+export function credentialsOf(values: FlagValues): Credentials {
   return { user: userOf(values), tls: tlsOf(values, undefined) };
 }
 
-function userOf(values: OptionValues): Credentials["user"] {
+function userOf(values: FlagValues): Credentials["user"] {
   const user = setting(values, "user");
   const colon = user?.indexOf(":") ?? -1;
   const password = setting(values, "password") ?? (colon < 0 ? undefined : user!.slice(colon + 1));
@@ -236,25 +258,25 @@ function userOf(values: OptionValues): Credentials["user"] {
  * Returns credentials for connecting to members whose certificates have expired. The members' certificates are verified
  * as if the time were `wallMs`, and no password is sent. Throws {@link UsageError}.
  */
-export function credentialsAsOf(values: OptionValues, { kubeadm }: ConnectionOptions, wallMs: number): Credentials {
+export function credentialsAsOf(values: FlagValues, { kubeadm }: ConnectionOptions, wallMs: number): Credentials {
   return { tls: tlsOf(values, kubeadm, () => wallMs), user: undefined };
 }
 
-function tlsFromClientFile(source: ClientFileSource, values: OptionValues, allowExpired: boolean): Credentials["tls"] {
+function tlsFromClientFile(source: ClientFileSource, values: FlagValues, allowExpired: boolean): Credentials["tls"] {
   const dialler = new TlsDialer(asUsage(() => source.tls(givenTlsOptions(values), allowExpired)));
   return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
 }
 
-function givenTlsOptions(values: OptionValues): TlsOptions {
+function givenTlsOptions(values: FlagValues): TlsOptions {
   const [ca, cert, key] = ["cacert", "cert", "key"].map((name) => setting(values, name));
-  return { ca, cert, key, insecureSkipVerify: values["insecure-skip-tls-verify"] === true };
+  return { ca, cert, key, insecureSkipVerify: values.isTrue("insecure-skip-tls-verify") };
 }
 
 /**
  * Returns the TLS options for a new connection of a long-running command. Each call rereads the client file, and throws
  * `UnusableClientFile` if it has expired.
  */
-export function tlsOptionsOf(values: OptionValues, { kubeadm }: ConnectionOptions): TlsOptions {
+export function tlsOptionsOf(values: FlagValues, { kubeadm }: ConnectionOptions): TlsOptions {
   const given = givenTlsOptions(values);
   const source = clientFileOf(values);
   if (source !== null) return source.tls(given);
@@ -266,13 +288,13 @@ export function tlsOptionsOf(values: OptionValues, { kubeadm }: ConnectionOption
  * The cache of parsed client files (kubeconfig-like credentials files). Each is kept for the lifetime of the process,
  * because its path may be a pipe, which can be read only once.
  */
-const CLIENT_FILES: WeakMap<OptionValues, ClientFileSource> = new WeakMap();
+const CLIENT_FILES: WeakMap<FlagValues, ClientFileSource> = new WeakMap();
 
 /**
  * Returns the client file (a kubeconfig-like credentials file) that a flag or environment variable names, or null.
  * The first call warns if $ETCDCTL_ENDPOINTS conflicts with the file. Throws {@link UsageError}.
  */
-export function clientFileOf(values: OptionValues): ClientFileSource | null {
+export function clientFileOf(values: FlagValues): ClientFileSource | null {
   const choice = choiceOf(values);
   const { given } = choice;
   if (given === undefined) return null;
@@ -281,14 +303,14 @@ export function clientFileOf(values: OptionValues): ClientFileSource | null {
   const source = asUsage(() => new ClientFileSource(given));
   CLIENT_FILES.set(values, source);
 
-  const hasEndpointsFlag = textOf(values, "endpoints") !== undefined;
+  const hasEndpointsFlag = values.optional("endpoints") !== undefined;
   const warning = hasEndpointsFlag ? null : endpointConflictWarning(choice, source.file.endpoints);
   if (warning !== null) writeErr(warning);
   return source;
 }
 
-function choiceOf(values: OptionValues): ClientFileChoice {
-  return chooseClientFile(values["client-file"] as string | undefined, process.env);
+function choiceOf(values: FlagValues): ClientFileChoice {
+  return chooseClientFile(values.given("client-file"), process.env);
 }
 
 function asUsage<T>(read: () => T): T {
@@ -299,7 +321,7 @@ function asUsage<T>(read: () => T): T {
   }
 }
 
-function tlsOf(values: OptionValues, kubeadm: KubeadmMember | undefined, wallMs: () => number = Date.now): ClientTls {
+function tlsOf(values: FlagValues, kubeadm: KubeadmMember | undefined, wallMs: () => number = Date.now): ClientTls {
   const file = (name: string): string | null => setting(values, name) ?? null;
   if ((file("cert") === null) !== (file("key") === null)) {
     throw new UsageError("--cert and --key belong together: give both, or none");
@@ -307,7 +329,7 @@ function tlsOf(values: OptionValues, kubeadm: KubeadmMember | undefined, wallMs:
   try {
     return new ClientTls({
       ...tlsFilesOf(values, kubeadm),
-      checksServer: values["insecure-skip-tls-verify"] !== true,
+      checksServer: !values.isTrue("insecure-skip-tls-verify"),
       wallMs,
     });
   } catch (error) {
@@ -321,7 +343,7 @@ function tlsOf(values: OptionValues, kubeadm: KubeadmMember | undefined, wallMs:
  * Returns the trusted CA certificates: a file path, or the PEM text from a client file. Null means the system's trust
  * store.
  */
-export function trustedCaOf(values: OptionValues, { kubeadm }: ConnectionOptions): string | null {
+export function trustedCaOf(values: FlagValues, { kubeadm }: ConnectionOptions): string | null {
   const source = setting(values, "cacert") === undefined ? clientFileOf(values) : null;
   return source === null ? tlsFilesOf(values, kubeadm).caFile : pemsOf(source.file).ca;
 }
@@ -331,7 +353,7 @@ export function trustedCaOf(values: OptionValues, { kubeadm }: ConnectionOptions
  * member on this machine that was started with --address or --join.
  */
 export function tlsFilesOf(
-  values: OptionValues,
+  values: FlagValues,
   kubeadm: KubeadmMember | undefined,
 ): Record<"caFile" | "certFile" | "keyFile", string | null> {
   const file = (name: string): string | null => setting(values, name) ?? null;
@@ -344,28 +366,28 @@ export function tlsFilesOf(
   return (directory === null ? null : ownCertificates(directory)) ?? given;
 }
 
-function hasTlsFiles(values: OptionValues): boolean {
+function hasTlsFiles(values: FlagValues): boolean {
   return (setting(values, "cacert") ?? setting(values, "cert")) !== undefined;
 }
 
 /** False if the user has named endpoints and no --data-dir, and none of them is among these URLs of the local cluster. */
-export function meansLocalCluster(values: OptionValues, given: ConnectionOptions, urls: readonly string[]): boolean {
+export function meansLocalCluster(values: FlagValues, given: ConnectionOptions, urls: readonly string[]): boolean {
   const isListed = given.addresses.some((each) => urls.some((url) => url.endsWith(`//${addressText(each)}`)));
-  return !given.areGiven || isListed || values["data-dir"] !== undefined || given.kubeadm !== undefined;
+  return !given.areGiven || isListed || values.isSet("data-dir") || given.kubeadm !== undefined;
 }
 
 /** Returns the data directory from --data-dir or $ETCD_DATA_DIR. */
-export function givenDirectory(values: OptionValues): string | undefined {
-  return textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
+export function givenDirectory(values: FlagValues): string | undefined {
+  return values.optional("data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
 }
 
 /** Returns the value of a flag, or of etcdctl's environment variable for that flag. */
-export function setting(values: OptionValues, name: string): string | undefined {
-  return textOf(values, name) ?? (choiceOf(values).environment[`ETCDCTL_${name.toUpperCase()}`] || undefined);
+export function setting(values: FlagValues, name: string): string | undefined {
+  return values.optional(name) ?? (choiceOf(values).environment[`ETCDCTL_${name.toUpperCase()}`] || undefined);
 }
 
 /** Parses one endpoint. Throws {@link UsageError}. */
-export function addressOf(text: string, values: OptionValues): Address {
+export function addressOf(text: string, values: FlagValues): Address {
   const isTls = hasTlsFiles(values) || choiceOf(values).given !== undefined;
   try {
     return parseAddress(text.trim(), isTls);

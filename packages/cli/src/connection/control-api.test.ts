@@ -3,6 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { FlagValues } from "../command/flags.ts";
+import { captureOutput } from "../command/testing/captured-output.ts";
 import { REMOVE_COMMAND } from "../commands/cluster/membership.ts";
 import { ChangeExecutor } from "../membership/change-executor.ts";
 import { newClusterConfig } from "./cluster-config.ts";
@@ -34,11 +36,14 @@ test("only a command with endpoints goes on without a cluster up that does not r
     rmSync(directory, { recursive: true });
   });
   const timeout = t.mock.method(AbortSignal, "timeout", (_ms: number) => AbortSignal.abort());
-  const warn = t.mock.method(process.stderr, "write", () => true);
+  using printed = captureOutput();
   t.mock.method(ChangeExecutor.prototype, "fetchStatus", () => Promise.reject(new Error("asked the endpoints")));
 
-  await assert.rejects(async () => REMOVE_COMMAND.run({ endpoints: "127.0.0.1:41000" }, ["m3"]), /asked the endpoints/);
+  await assert.rejects(
+    async () => REMOVE_COMMAND.run(FlagValues.of({ endpoints: "127.0.0.1:41000" }), ["m3"], null),
+    /asked the endpoints/,
+  );
   assert.deepEqual(timeout.mock.calls[0]?.arguments, [10_000]);
-  assert.match(String(warn.mock.calls.at(-1)?.arguments[0]), /may be suspended/);
-  await assert.rejects(async () => REMOVE_COMMAND.run({}, ["m3"]), /cannot tell/);
+  assert.match(printed.stderr, /may be suspended/);
+  await assert.rejects(async () => REMOVE_COMMAND.run(FlagValues.of({}), ["m3"], null), /cannot tell/);
 });

@@ -8,30 +8,23 @@ import { directoryWithCa, unreadableDirectory } from "@quorate/host/pki/local-ca
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { idText } from "@quorate/membership";
 import { CommandError, UsageError } from "../command/errors.ts";
-import type { OptionTable, OptionValues } from "../command/option-parser.ts";
-import {
-  addressOf,
-  CONNECTION_OPTIONS,
-  credentialsOf,
-  givenDirectory,
-  withSecureLoopback,
-} from "./connection-options.ts";
+import type { Flag, FlagValues } from "../command/flags.ts";
+import { addressOf, credentialsOf, givenDirectory, LOGIN_FLAGS, withSecureLoopback } from "./connection-options.ts";
 import { type Address, addressText, Endpoint, parseAddress } from "./endpoint-client.ts";
 
-export const HOST_MEMBER_OPTIONS: OptionTable = {
-  "data-dir": {
-    type: "string",
-    value: "DIR",
-    help: "The data directory of the member on this machine. Default: $ETCD_DATA_DIR, or the one that is found.",
-  },
-  user: CONNECTION_OPTIONS.user!,
-  password: CONNECTION_OPTIONS.password!,
+export const DATA_DIR_FLAG: Flag = {
+  name: "data-dir",
+  type: "string",
+  placeholder: "DIR",
+  help: "The data directory of the member on this machine. Default: $ETCD_DATA_DIR, or the one that is found.",
 };
+
+export const HOST_MEMBER_FLAGS: readonly Flag[] = [DATA_DIR_FLAG, ...LOGIN_FLAGS];
 
 const RPC_TIMEOUT_MS = 5_000;
 
 /** Runs `use` on the {@link signingDirectory}. Throws {@link CommandError}, whose message begins with `action`. */
-export function onVoter<Result>(action: string, values: OptionValues, use: (directory: string) => Result): Result {
+export function onVoter<Result>(action: string, values: FlagValues, use: (directory: string) => Result): Result {
   try {
     return use(signingDirectory(values));
   } catch (cause) {
@@ -42,7 +35,7 @@ export function onVoter<Result>(action: string, values: OptionValues, use: (dire
 /**
  * Returns the data directory that holds the built-in CA. Throws a user-facing Error if this machine has no such member.
  */
-export function signingDirectory(values: OptionValues): string {
+export function signingDirectory(values: FlagValues): string {
   const given = givenDirectory(values);
   const directory = directoryWithCa(given, process.cwd());
   if (directory !== null) return directory;
@@ -57,7 +50,7 @@ export function signingDirectory(values: OptionValues): string {
 }
 
 /** Returns a client for the member at `address`, which the caller must close. Throws {@link UsageError}. */
-export function hostMemberEndpoint(address: Address, values: OptionValues): Endpoint {
+export function hostMemberEndpoint(address: Address, values: FlagValues): Endpoint {
   return new Endpoint(address, credentialsOf(values), RPC_TIMEOUT_MS);
 }
 
@@ -69,7 +62,7 @@ export function hostMemberEndpoint(address: Address, values: OptionValues): Endp
  */
 export async function listMembersViaHostMember(
   directory: string,
-  values: OptionValues,
+  values: FlagValues,
 ): Promise<{ readonly address: Address; readonly members: readonly Member[] }> {
   const cached = await cachedMembersIn(directory);
   const [given] = (process.env.ETCDCTL_ENDPOINTS ?? "").split(",");
@@ -92,7 +85,7 @@ export async function listMembersViaHostMember(
   throw failure;
 }
 
-async function listMembersAt(address: Address, values: OptionValues): Promise<readonly Member[]> {
+async function listMembersAt(address: Address, values: FlagValues): Promise<readonly Member[]> {
   const endpoint = hostMemberEndpoint(address, values);
   try {
     return (await endpoint.call(methods.memberList, { linearizable: true })).members;
@@ -133,7 +126,7 @@ async function cachedMembersIn(directory: string): Promise<CachedMemberList | nu
  * asked for the member list. The cached member list is used instead if that member is down, has no quorum or requires a
  * login, or if a member of another cluster responds. Rejects as {@link listMembersViaHostMember} does.
  */
-export async function voterEndpoints(directory: string, values: OptionValues): Promise<string[]> {
+export async function voterEndpoints(directory: string, values: FlagValues): Promise<string[]> {
   const members = await listMembersViaHostMember(directory, values).then(
     ({ members }) => members.map(({ isLearner, clientURLs }) => ({ isLearner, clientUrls: clientURLs })),
     async (error: Error) => {

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { FlagValues } from "../command/flags.ts";
 import { ownCommand, shellQuote, suggestedCtlCommand } from "./suggested-commands.ts";
 
 /** Creates a temporary directory. `add` creates an empty file in it, or a symbolic link to `target`. */
@@ -64,8 +65,8 @@ test("a word is quoted if a shell would otherwise interpret it", () => {
 });
 
 test("a suggested command has the connection flags of the original command, without the password", () => {
-  const defragment = (values: Parameters<typeof suggestedCtlCommand>[1], endpoints: string | null = null) =>
-    suggestedCtlCommand("defrag --cluster", values, endpoints, "quorate");
+  const defragment = (values: Parameters<typeof FlagValues.of>[0], endpoints: string | null = null) =>
+    suggestedCtlCommand("defrag --cluster", FlagValues.of(values), endpoints, "quorate");
   assert.equal(defragment({}), "quorate ctl defrag --cluster");
   assert.equal(defragment({}, "127.0.0.1:1"), "quorate ctl --endpoints=127.0.0.1:1 defrag --cluster");
   const typed = { endpoints: "https://a:1,https://b:1", cacert: "my ca.pem", user: "root:secret", password: "secret" };
@@ -77,10 +78,13 @@ test("a suggested command has the connection flags of the original command, with
 
 test("a suggested command with its own endpoint gets no other endpoint from a flag or environment variable", () => {
   const words = "move-leader a2 --endpoints=https://a:1";
-  assert.equal(suggestedCtlCommand(words, { endpoints: "b:1" }, null, "quorate", {}), `quorate ctl ${words}`);
+  assert.equal(
+    suggestedCtlCommand(words, FlagValues.of({ endpoints: "b:1" }), null, "quorate", {}),
+    `quorate ctl ${words}`,
+  );
   const environment = { ETCDCTL_ENDPOINTS: "b:1" };
   assert.equal(
-    suggestedCtlCommand(words, {}, null, "quorate", environment),
+    suggestedCtlCommand(words, FlagValues.of({}), null, "quorate", environment),
     `env -u ETCDCTL_ENDPOINTS quorate ctl ${words}`,
   );
 });

@@ -8,7 +8,6 @@ import { delimiter, dirname, join, relative, resolve } from "node:path";
 import { isLocalCommand, shellQuote } from "@quorate/health";
 import { nullOnError } from "@quorate/platform";
 import type { FlagValues } from "../command/flags.ts";
-import { type OptionValues, textOf } from "../command/option-parser.ts";
 
 export { shellQuote };
 
@@ -73,8 +72,8 @@ function realPath(path: string): string | null {
 /** The default directory for the local cluster that `quorate cluster up` runs. */
 export const DIRECTORY_DEFAULT = "quorate-cluster.etcd";
 
-export function directoryOf(values: OptionValues): string {
-  return resolve(textOf(values, "data-dir") ?? DIRECTORY_DEFAULT);
+export function directoryOf(values: FlagValues): string {
+  return resolve(values.optional("data-dir") ?? DIRECTORY_DEFAULT);
 }
 
 /** Returns the directory as the user would type it: relative if it is below the working directory. */
@@ -99,7 +98,7 @@ export function directoryFlag(directory: string): string {
  */
 export function suggestedCtlCommand(
   words: string,
-  values: OptionValues,
+  values: FlagValues,
   endpoints: string | null,
   program: string = ownCommand(),
   environment: Invocation["environment"] = process.env,
@@ -120,9 +119,9 @@ export function suggestedCtlCommand(
  */
 export type CommandFormatter = Readonly<Record<"own" | "ctl" | "cluster", (words: string) => string>>;
 
-export function commandFormatterFor(values: OptionValues, local: string | null): CommandFormatter {
+export function commandFormatterFor(values: FlagValues, local: string | null): CommandFormatter {
   // Not every command accepts --data-dir, but all of them find a member's certificates through $ETCD_DATA_DIR.
-  const directory = textOf(values, "data-dir");
+  const directory = values.optional("data-dir");
   const prefix = directory === undefined ? "" : `env ETCD_DATA_DIR=${shellQuote(directory)} `;
   return {
     own: (words) => prefix + [ownCommand(), words, ...connectionFlags(values, null)].join(" "),
@@ -136,29 +135,21 @@ export function commandFormatterFor(values: OptionValues, local: string | null):
  * connection flags. If the command needs a password, it gets a placeholder for one, because `quorate cluster`
  * commands never prompt for a password.
  */
-function suggestedClusterCommand(words: string, values: OptionValues): string {
+function suggestedClusterCommand(words: string, values: FlagValues): string {
   const flags = isLocalCommand(words) ? [] : connectionFlags(values, null);
   const lacksPassword = flags.some((flag) => flag.startsWith("--user=")) && !process.env.ETCDCTL_PASSWORD;
   return [ownCommand(), "cluster", words, ...flags, ...(lacksPassword ? ["--password=PASSWORD"] : [])].join(" ");
 }
 
 /** Returns the endpoint and credential flags for {@link suggestedCtlCommand}. */
-export function connectionFlags(values: OptionValues, endpoints: string | null): string[] {
+export function connectionFlags(values: FlagValues, endpoints: string | null): string[] {
   const flags = ["client-file", "endpoints", "cacert", "cert", "key", "user"].flatMap((name) => {
-    const value = textOf(values, name) ?? (name === "endpoints" ? endpoints : null);
+    const value = values.optional(name) ?? (name === "endpoints" ? endpoints : null);
     if (value === null) return [];
     // --client-file also takes the file's text, with its private key.
     if (value.includes("-----BEGIN")) return [`--${name}=FILE`];
     return [`--${name}=${shellQuote(name === "user" ? value.split(":")[0]! : value)}`];
   });
-  if (values["insecure-skip-tls-verify"] === true) flags.push("--insecure-skip-tls-verify");
+  if (values.isTrue("insecure-skip-tls-verify")) flags.push("--insecure-skip-tls-verify");
   return flags;
-}
-
-/** Like {@link connectionFlags}, for the flags that were typed after a command of `ctl` or one like it. */
-export function typedConnectionFlags(typed: FlagValues): string[] {
-  const names = ["client-file", "endpoints", "cacert", "cert", "key", "user"].filter((name) => typed.isSet(name));
-  const values = Object.fromEntries(names.map((name) => [name, typed.text(name)]));
-  const skipsVerification = { "insecure-skip-tls-verify": typed.isTrue("insecure-skip-tls-verify") };
-  return connectionFlags({ ...values, ...skipsVerification }, null);
 }

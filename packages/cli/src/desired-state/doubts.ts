@@ -5,7 +5,8 @@
  */
 
 import { CommandError } from "../command/errors.ts";
-import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import type { Flag } from "../command/flags.ts";
+import { type FlagValues, flag } from "../command/flags.ts";
 
 export const ALLOW_INCOMPLETE_FLAG: Flag = flag(
   "allow-incomplete",

@@ -6,8 +6,8 @@ import { printable } from "@quorate/platform/terminal-text";
 import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import { reasonOf } from "../command/go-formatting.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
-import { displayText } from "../history/output-format.ts";
 import { type FileEntry, readKeyFile } from "../key-files/reader.ts";
+import { displayText } from "../session/output-format.ts";
 import { isOpenEnded, placeText } from "./prefix-operand.ts";
 
 export interface FileOptions {

@@ -2,7 +2,8 @@
 
 import { FORMATS, type Format } from "@quorate/key-files/key-file";
 import { UsageError } from "../command/errors.ts";
-import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import type { Flag } from "../command/flags.ts";
+import { type FlagValues, flag } from "../command/flags.ts";
 
 export const FORMAT_FLAG: Flag = {
   ...flag("format", "string", `the file's format, if its name does not tell: ${FORMATS.join(", ")}`),

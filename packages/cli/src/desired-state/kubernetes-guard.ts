@@ -8,7 +8,7 @@ import { asBuffer, latin1Text } from "@quorate/platform/bytes";
 import { CommandError } from "../command/errors.ts";
 import type { Version } from "../history/external-sort.ts";
 import type { HistoryReader } from "../history/history-reader.ts";
-import { displayText } from "../history/output-format.ts";
+import { displayText } from "../session/output-format.ts";
 import { errorKindOf } from "../session/session-command.ts";
 
 const SLASH = 0x2f;

@@ -4,7 +4,7 @@ import { sizeText } from "@quorate/platform/formats";
 import { printable } from "@quorate/platform/terminal-text";
 import { quoted } from "../command/go-formatting.ts";
 import type { Version } from "../history/external-sort.ts";
-import { batchesOf, bytesJson, counted, displayText, type Output } from "../history/output-format.ts";
+import { batchesOf, bytesJson, counted, displayText, type Output } from "../session/output-format.ts";
 import type { Plan } from "./plan.ts";
 
 export interface DiffOptions {

@@ -1,9 +1,10 @@
 /** The prefix of `export`, `import`, `revert` and `undelete`. */
 
 import { UsageError } from "../command/errors.ts";
-import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import type { Flag } from "../command/flags.ts";
+import { type FlagValues, flag } from "../command/flags.ts";
 import { bytesOf } from "../command/input-parsing.ts";
-import { displayText } from "../history/output-format.ts";
+import { displayText } from "../session/output-format.ts";
 import { onlyOperand } from "../session/session-command.ts";
 
 export const ALL_KEYS_FLAG: Flag = flag("all-keys", "bool", "all keys of the store, in place of a prefix", "false");

@@ -6,13 +6,14 @@
  */
 import { methods } from "@quorate/client/cluster";
 import { printable } from "@quorate/platform/terminal-text";
-import { CONFIRMATION_FLAGS } from "../command/confirmation.ts";
+import { CONFIRMATION_FLAGS, confirmPlan } from "../command/confirmation.ts";
 import { CommandError, EXIT, UsageError } from "../command/errors.ts";
-import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import type { Flag } from "../command/flags.ts";
+import { type FlagValues, flag } from "../command/flags.ts";
 import type { Version } from "../history/external-sort.ts";
 import { type HistoryReader, isTxnTooLarge, retryIfCompacted } from "../history/history-reader.ts";
-import { counted, displayText, type Output } from "../history/output-format.ts";
 import { mayShowValues, VALUES_FLAG } from "../history/stored-values.ts";
+import { counted, displayText, type Output } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
 import { errorKindOf } from "../session/session-command.ts";
 import { joinStates } from "./comparison.ts";
@@ -26,7 +27,6 @@ import { Tallies } from "./tallies.ts";
 import { type AtomicOutcome, guardOf, type WriteOutcome, writeAtomically } from "./transaction.ts";
 import { undoCommand, undoLines } from "./undo-command.ts";
 import { runWrites, type WriteRun } from "./write-run.ts";
-import { confirmPlan } from "../command/confirmation.ts";
 
 export const PLAN_FLAGS: readonly Flag[] = [
   ...CONFIRMATION_FLAGS,

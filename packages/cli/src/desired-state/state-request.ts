@@ -5,7 +5,7 @@ import type { FlagValues } from "../command/flags.ts";
 import type { KeyRange } from "../command/input-parsing.ts";
 import type { Version } from "../history/external-sort.ts";
 import type { HistoryReader } from "../history/history-reader.ts";
-import type { Output } from "../history/output-format.ts";
+import type { Output } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
 import { momentOf } from "../time/time-arguments.ts";
 

@@ -3,9 +3,12 @@ import { rootOf } from "@quorate/kubernetes/recovery/storage-keys";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { printable } from "@quorate/platform/terminal-text";
 import type { FlagValues } from "../command/flags.ts";
-import { ownCommand, shellQuote, typedConnectionFlags } from "../connection/suggested-commands.ts";
+import { connectionFlags, ownCommand, shellQuote } from "../connection/suggested-commands.ts";
 import type { DeletionRun, Deletions } from "../history/deletion-summary.ts";
 import type { HistoryReader } from "../history/history-reader.ts";
+import type { Period } from "../history/time-range.ts";
+import { periodText } from "../history/time-range.ts";
+import { ENCRYPTION_FLAG } from "../object-decoding/object-flags.ts";
 import {
   bytesJson,
   Columns,
@@ -14,10 +17,7 @@ import {
   type Output,
   STAMP_HEADINGS,
   stampJson,
-} from "../history/output-format.ts";
-import type { Period } from "../history/time-range.ts";
-import { periodText } from "../history/time-range.ts";
-import { ENCRYPTION_FLAG } from "../object-decoding/object-flags.ts";
+} from "../session/output-format.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
 import { showCreations } from "./plan-diff.ts";
 import type { Tallies } from "./tallies.ts";
@@ -239,7 +239,7 @@ export function objectAdvice(typed: FlagValues, prefix: string, { tallies }: Pla
 /** Returns an `undelete` command for the same cluster and backups. `typed` are the flags without the environment's. */
 export function undeleteCommandLine(typed: FlagValues, words: readonly string[]): string {
   const own = [...words, ...givenFlags(typed, "from", "identity")].map(shellQuote);
-  return [ownCommand(), "undelete", ...own, ...typedConnectionFlags(typed)].join(" ");
+  return [ownCommand(), "undelete", ...own, ...connectionFlags(typed, null)].join(" ");
 }
 
 /**

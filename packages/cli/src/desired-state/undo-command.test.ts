@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { readFlags } from "../command/flags.ts";
+import { readFlags } from "../command/parser.ts";
 import { GLOBAL_FLAGS } from "../session/global-flags.ts";
 import { undoCommand } from "./undo-command.ts";
 

@@ -1,7 +1,7 @@
 /** Builds the commands that take an applied plan back, or finish it. */
 import { shellWordOf } from "@quorate/key-files/shell-word";
 import type { FlagValues } from "../command/flags.ts";
-import { ownCommand, shellQuote, typedConnectionFlags } from "../connection/suggested-commands.ts";
+import { connectionFlags, ownCommand, shellQuote } from "../connection/suggested-commands.ts";
 
 /** These may have been set for one command only, and without them the revision would be another cluster's. */
 const CLUSTER_VARIABLES = [
@@ -33,7 +33,7 @@ export function undoCommand(
 /** Like {@link undoCommand}, for any command on a prefix of the same cluster. */
 export function commandLineOf(command: PrefixCommand, typed: FlagValues, environment: NodeJS.ProcessEnv): string {
   const { name, prefix } = command;
-  const flags = [...command.flags, ...typedConnectionFlags(typed)];
+  const flags = [...command.flags, ...connectionFlags(typed, null)];
   const operand = prefix.length === 0 ? "--all-keys" : shellWordOf(prefix, shellQuote);
 
   const looksLikeFlag = prefix[0] === "-".charCodeAt(0);

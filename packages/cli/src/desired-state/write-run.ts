@@ -3,9 +3,9 @@ import type { Init, TxnRequest } from "@quorate/api/messages";
 import { NoSpaceError } from "@quorate/client";
 import { type Cluster, methods, pause } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../command/errors.ts";
-import type { Output } from "../history/output-format.ts";
-import type { Target } from "./transaction.ts";
 import { stopSignal } from "../command/signals.ts";
+import type { Output } from "../session/output-format.ts";
+import type { Target } from "./transaction.ts";
 
 export interface WriteRun extends Pick<Target, "settled"> {
   readonly cluster: Cluster;

@@ -12,7 +12,7 @@ import { zonedTimeText } from "@quorate/platform/formats";
 import { printable } from "@quorate/platform/terminal-text";
 import { CommandError } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
-import type { Output } from "./output-format.ts";
+import type { Output } from "../session/output-format.ts";
 
 export type { Gap };
 

@@ -24,13 +24,14 @@ import {
 } from "../backup/cluster-catalog.ts";
 import { sourceOf } from "../backup/source-arguments.ts";
 import { CommandError, UsageError } from "../command/errors.ts";
-import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import type { Flag } from "../command/flags.ts";
+import { type FlagValues, flag } from "../command/flags.ts";
 import type { KeyRange } from "../command/input-parsing.ts";
 import { shellQuote } from "../connection/suggested-commands.ts";
+import type { Output } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
 import { FROM_ADVICE } from "./backup-reader.ts";
 import { type HistoryReader, withHistoryReader } from "./history-reader.ts";
-import type { Output } from "./output-format.ts";
 import type { Period } from "./time-range.ts";
 
 export const SOURCE_FLAGS: readonly Flag[] = [

@@ -4,7 +4,7 @@ import { StoreError } from "@quorate/client";
 import { printable } from "@quorate/platform/terminal-text";
 import { askCluster } from "../backup/cluster-catalog.ts";
 import type { FlagValues } from "../command/flags.ts";
-import { ownCommand, shellQuote, typedConnectionFlags } from "../connection/suggested-commands.ts";
+import { connectionFlags, ownCommand, shellQuote } from "../connection/suggested-commands.ts";
 import type { Session } from "../session/session.ts";
 
 /** The flags of `get` that select keys, or what is printed of them. */
@@ -46,7 +46,7 @@ export async function compactedAdvice(
     ownCommand(),
     `backup export ${file} --to ${revision}`,
     ...identity,
-    ...typedConnectionFlags(typed),
+    ...connectionFlags(typed, null),
   ];
   const getting = [ownCommand(), `get --from ${file}`, ...selection, "--", ...keys.map(shellQuote)];
 

@@ -25,10 +25,10 @@ import { RpcError } from "@quorate/rpc";
 import { CommandError, EXIT } from "../command/errors.ts";
 import type { KeyRange } from "../command/input-parsing.ts";
 import { withFlagNames } from "../session/connection-options.ts";
+import { Output } from "../session/output-format.ts";
 import { nullIfUnimplemented, ownMethod } from "../session/own-methods.ts";
 import type { Session } from "../session/session.ts";
 import { errorKindOf } from "../session/session-command.ts";
-import { Output } from "./output-format.ts";
 
 /** The range of revisions that can be read. */
 export interface HistoryBounds {

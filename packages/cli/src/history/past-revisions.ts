@@ -17,6 +17,7 @@ import { CompactedError } from "@quorate/client";
 import { checkMemory } from "@quorate/host/system/memory-check";
 import { CommandError } from "../command/errors.ts";
 import { type KeyRange, rangeOfPrefix } from "../command/input-parsing.ts";
+import { counted, type Output } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
 import {
   type BackupsRequest,
@@ -32,7 +33,6 @@ import {
 import { noticeCaveats, noticeUnusedSource, type Selection, selectBackups, selectPeriod } from "./backup-selection.ts";
 import { changesOf } from "./change-stream.ts";
 import type { HistoryBounds, HistoryReader } from "./history-reader.ts";
-import { counted, type Output } from "./output-format.ts";
 import { doubtsAboutOrigin, isOfReplaced, isOnRecord, type StoredPast, writerOf } from "./provenance.ts";
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "./time-range.ts";
 

@@ -19,11 +19,11 @@ import type { SelfReport } from "@quorate/health";
 import { latin1Text } from "@quorate/platform/bytes";
 import { printable } from "@quorate/platform/terminal-text";
 import { rangeOfPrefix } from "../command/input-parsing.ts";
+import { displayText, type Output } from "../session/output-format.ts";
 import { nullIfUnimplemented, REPORT } from "../session/own-methods.ts";
 import type { Session } from "../session/session.ts";
 import { errorKindOf } from "../session/session-command.ts";
 import { HistoryReader, retryIfCompacted } from "./history-reader.ts";
-import { displayText, type Output } from "./output-format.ts";
 
 /**
  * Whose IDs a file has: the reader's cluster's, those of a cluster that it has replaced, or neither. A stranger with

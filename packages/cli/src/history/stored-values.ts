@@ -1,5 +1,7 @@
 /** Keeps stored values, which may be secrets, out of logs. */
-import { type Flag, flag } from "../command/flags.ts";
+
+import type { Flag } from "../command/flags.ts";
+import { flag } from "../command/flags.ts";
 import type { Session } from "../session/session.ts";
 
 export const VALUES_FLAG: Flag = flag(

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { coveringOf } from "@quorate/backups/catalog/reading-plan";
-import { readFlags } from "../command/flags.ts";
+import { readFlags } from "../command/parser.ts";
 import { boundariesOf, PERIOD_FLAGS, periodOf, positionInPeriod } from "./time-range.ts";
 
 const NOON = Date.parse("2026-12-24T12:00:00Z");

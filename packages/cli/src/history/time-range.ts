@@ -9,7 +9,8 @@
 import type { MomentResponse, Stamp } from "@quorate/api/messages";
 import { localTimeText } from "@quorate/platform/formats";
 import { CommandError, UsageError } from "../command/errors.ts";
-import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import type { Flag } from "../command/flags.ts";
+import { type FlagValues, flag } from "../command/flags.ts";
 import { isLaterToday, pastSpanOf } from "../time/time-arguments.ts";
 
 export const PERIOD_FLAGS: readonly Flag[] = [

@@ -11,20 +11,20 @@ import { Selection } from "@quorate/kubernetes/recovery/selection";
 import { rootOf } from "@quorate/kubernetes/recovery/storage-keys";
 import { checkStore, type Store } from "@quorate/kubernetes/recovery/store-check";
 import { printable } from "@quorate/platform/terminal-text";
+import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
 import { bytesOf } from "../command/input-parsing.ts";
+import { stopSignal } from "../command/signals.ts";
 import { shellQuote } from "../connection/suggested-commands.ts";
 import { acceptsDoubts, failIfInDoubt, refuseIfInDoubt } from "../desired-state/doubts.ts";
 import { commandLineOf, type PrefixCommand } from "../desired-state/undo-command.ts";
 import { type HistoryReader, retryIfCompacted } from "../history/history-reader.ts";
-import { counted, type Output } from "../history/output-format.ts";
 import type { Decoder } from "../object-decoding/object-decoder.ts";
 import { ENCRYPTION_FLAG } from "../object-decoding/object-flags.ts";
+import { counted, type Output } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
 import { type KubeContext, KubectlProxy, kubeContextOf } from "./kubectl-proxy.ts";
-import { stopSignal } from "../command/signals.ts";
-import { confirmPlan } from "../command/confirmation.ts";
 
 export interface KubectlRun {
   readonly session: Session;

@@ -6,7 +6,7 @@ import { contentOf, LAST_APPLIED } from "@quorate/kubernetes/recovery/object-fie
 import type { CreateStep, Plan, Step, UpdateStep } from "@quorate/kubernetes/recovery/plan";
 import { CLAIMS } from "@quorate/kubernetes/recovery/storage-keys";
 import { localTimeText } from "@quorate/platform/formats";
-import { alignedLines, counted } from "../history/output-format.ts";
+import { alignedLines, counted } from "../session/output-format.ts";
 
 export interface ReportOptions {
   /** If false, long lists and values are cut. Every step is listed anyway. */

@@ -11,9 +11,9 @@ import type { PastState } from "../desired-state/state-request.ts";
 import { undoLines } from "../desired-state/undo-command.ts";
 import { byKeyAndRevision, ExternalSorter } from "../history/external-sort.ts";
 import { retryIfCompacted, withHistoryReader } from "../history/history-reader.ts";
-import { counted } from "../history/output-format.ts";
 import { mayShowValues } from "../history/stored-values.ts";
 import { decoderOf } from "../object-decoding/object-decoder.ts";
+import { counted } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
 import {
   applyThroughKubectl,

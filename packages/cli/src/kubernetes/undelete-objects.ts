@@ -17,11 +17,11 @@ import { periodFlags, undeleteCommandLine } from "../desired-state/undelete-repo
 import { gapText } from "../history/backup-reader.ts";
 import { ExternalSorter } from "../history/external-sort.ts";
 import { type HistoryReader, withHistoryReader } from "../history/history-reader.ts";
-import { counted, type Output } from "../history/output-format.ts";
 import { hidesChanges, type Past, type VisitPast, visitPast } from "../history/past-revisions.ts";
 import { mayShowValues } from "../history/stored-values.ts";
 import { type Boundaries, boundariesOf, type Period, periodText, positionInPeriod } from "../history/time-range.ts";
 import { type Decoder, decoderOf } from "../object-decoding/object-decoder.ts";
+import { counted, type Output } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
 import {
   applyThroughKubectl,

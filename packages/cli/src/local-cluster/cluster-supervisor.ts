@@ -31,7 +31,7 @@ import {
 import { Supervisor } from "@quorate/local-cluster/supervisor";
 import { Backoff, throwIfBroken } from "@quorate/platform";
 import { printable } from "@quorate/platform/terminal-text";
-import { ignoresHangup } from "../command/launcher-environment.ts";
+import { onSignals } from "../command/signals.ts";
 import { localMemberList } from "../connection/cached-members.ts";
 import {
   type ClusterConfig,
@@ -47,10 +47,9 @@ import {
 } from "../connection/cluster-config.ts";
 import { type ControlHandler, type Outcome, serveControl } from "../connection/control-api.ts";
 import { directoryFlag, ownCommand, shownDirectory } from "../connection/suggested-commands.ts";
-import { counted } from "../history/output-format.ts";
+import { counted } from "../session/output-format.ts";
 import { isAboutUnstoredChanges, MemberLogFilter } from "./member-log-filter.ts";
 import { listedAt, quarantine, slotsOf, withMember, withVacancy } from "./member-slots.ts";
-import { onSignals } from "../command/signals.ts";
 
 export interface ClusterSupervisorOptions {
   readonly config: ClusterConfig;

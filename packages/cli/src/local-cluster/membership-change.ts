@@ -4,12 +4,13 @@
  * `cluster.json` (member-slots.ts).
  */
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { clientFileIn } from "@quorate/client/client-file";
 import { type Change, type MemberState, planOf } from "@quorate/health";
 import { existsForThisUser } from "@quorate/host/system/file-lookup";
 import { CommandError, UsageError } from "../command/errors.ts";
-import { type OptionValues, textOf } from "../command/option-parser.ts";
-import { lifetimeOf } from "../commands/cluster/invite.ts";
+import { FlagValues } from "../command/flags.ts";
+import { printLine, writeErr } from "../command/output.ts";
 import {
   type ClusterConfig,
   clientUrl,
@@ -30,10 +31,8 @@ import {
   shownDirectory,
 } from "../connection/suggested-commands.ts";
 import { ChangeExecutor, corruptIdsIn, type JoinStrategy, memberStatesIn } from "../membership/change-executor.ts";
+import { lifetimeOf } from "../time/lifetime.ts";
 import { freeSlot, listedAt, QUARANTINE_DIRECTORY, quarantinedPaths, slotsOf, withVacancy } from "./member-slots.ts";
-import { printLine } from "../command/output.ts";
-import { writeErr } from "../command/output.ts";
-import { setTimeout as sleep } from "node:timers/promises";
 
 export interface LocalChange {
   /** The names of the members that must be voters when the change is complete. */
@@ -93,10 +92,10 @@ export function notRunning(directory: string): CommandError {
  * for that cluster. Returns null if there is no local cluster, if --client-file is given, or if the endpoints name
  * another cluster.
  */
-export function localDirectoryOf(values: OptionValues): string | null {
+export function localDirectoryOf(values: FlagValues): string | null {
   const directory = directoryOf(values);
-  if (!existsForThisUser(join(directory, "cluster.json")) || textOf(values, "client-file") !== undefined) return null;
-  const given = textOf(values, "endpoints") ?? (process.env.ETCDCTL_ENDPOINTS || undefined);
+  if (!existsForThisUser(join(directory, "cluster.json")) || values.optional("client-file") !== undefined) return null;
+  const given = values.optional("endpoints") ?? (process.env.ETCDCTL_ENDPOINTS || undefined);
   if (given === undefined) return directory;
   return hasLocalEndpoint(given, requireClusterConfig(directory)) ? directory : null;
 }
@@ -120,8 +119,8 @@ function hasLocalEndpoint(endpoints: string, config: ClusterConfig): boolean {
  *
  * Rejects with {@link CommandError} if --data-dir names neither a local cluster nor a member's data directory.
  */
-export async function isLocalRemoval(values: OptionValues, word: string): Promise<boolean> {
-  if (textOf(values, "data-dir") !== undefined) return isLocalClusterNamed(values);
+export async function isLocalRemoval(values: FlagValues, word: string): Promise<boolean> {
+  if (values.optional("data-dir") !== undefined) return isLocalClusterNamed(values);
   const directory = directoryOf(values);
   if (hasEndpointFlags(values) || !existsForThisUser(join(directory, "cluster.json"))) return false;
   if ((await connectToSupervisor(directory)) !== null) return true;
@@ -132,24 +131,24 @@ export async function isLocalRemoval(values: OptionValues, word: string): Promis
  * True if --data-dir names a local cluster, and no flag names other endpoints. Throws {@link CommandError} if it names
  * neither a local cluster nor a member's data directory: the default endpoints could belong to any cluster.
  */
-export function isLocalClusterNamed(values: OptionValues): boolean {
-  if (textOf(values, "data-dir") === undefined || hasEndpointFlags(values)) return false;
+export function isLocalClusterNamed(values: FlagValues): boolean {
+  if (values.optional("data-dir") === undefined || hasEndpointFlags(values)) return false;
   const directory = directoryOf(values);
   if (existsForThisUser(join(directory, "cluster.json"))) return true;
   if (existsForThisUser(join(directory, "member"))) return false;
   throw new CommandError(`there is no cluster in ${directory}, and no member's data that this user can read`);
 }
 
-function hasEndpointFlags(values: OptionValues): boolean {
-  return ["endpoints", "client-file"].some((flag) => textOf(values, flag) !== undefined);
+function hasEndpointFlags(values: FlagValues): boolean {
+  return ["endpoints", "client-file"].some((flag) => values.optional(flag) !== undefined);
 }
 
 /**
  * Warns if the environment names another cluster, and no flag has chosen the local one. Obeying the variables instead
  * would send a command for the local m1 to production's m1. QUORATE_CLIENT_FILE is not quoted: it may hold a private key.
  */
-function warnOfIgnoredVariables(values: OptionValues, config: ClusterConfig): void {
-  const isChosenByFlag = textOf(values, "data-dir") !== undefined || hasEndpointFlags(values);
+function warnOfIgnoredVariables(values: FlagValues, config: ClusterConfig): void {
+  const isChosenByFlag = values.optional("data-dir") !== undefined || hasEndpointFlags(values);
   if (isChosenByFlag) return;
 
   const ignored: string[] = [];
@@ -158,8 +157,10 @@ function warnOfIgnoredVariables(values: OptionValues, config: ClusterConfig): vo
   if (clientFileIn() !== undefined) ignored.push("QUORATE_CLIENT_FILE");
   if (ignored.length === 0) return;
 
-  writeErr(`Warning: this command goes to the local cluster in ./${DIRECTORY_DEFAULT}, and ignores ${ignored.join(" and ")}. ` +
-      "Name the local cluster with --data-dir. For another, give remove, replace or resize --client-file or --endpoints.\n");
+  writeErr(
+    `Warning: this command goes to the local cluster in ./${DIRECTORY_DEFAULT}, and ignores ${ignored.join(" and ")}. ` +
+      "Name the local cluster with --data-dir. For another, give remove, replace or resize --client-file or --endpoints.\n",
+  );
 }
 
 /**
@@ -167,10 +168,10 @@ function warnOfIgnoredVariables(values: OptionValues, config: ClusterConfig): vo
  * {@link UsageError} or {@link CommandError}.
  */
 export async function changeLocalMembership(
-  values: OptionValues,
+  values: FlagValues,
   changeOf: (view: LocalView) => LocalChange,
 ): Promise<number> {
-  const waitMs = lifetimeOf({ wait: "5m", ...values }, "wait");
+  const waitMs = lifetimeOf(values.withDefaults(FlagValues.of({ wait: "5m" })), "wait");
   const directory = directoryOf(values);
   const config = requireClusterConfig(directory);
   warnOfIgnoredVariables(values, config);
@@ -202,7 +203,7 @@ export async function changeLocalMembership(
   } catch (error) {
     // The membership change may have added a learner and then removed it again. So ask `cluster up` to update its
     // processes to match the member list. If that fails, `cluster up` does so at its next start.
-    if (values["dry-run"] !== true) await control.settle().catch(() => null);
+    if (!values.isTrue("dry-run")) await control.settle().catch(() => null);
     throw error;
   }
   await untilSettled(control);

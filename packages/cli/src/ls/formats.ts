@@ -3,7 +3,7 @@ import type { KeyValue, Stamp } from "@quorate/api/messages";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { sizeText } from "@quorate/platform/formats";
 import type { HistoryReader } from "../history/history-reader.ts";
-import { bytesJson, Columns, displayText, type Output, STAMP_HEADINGS, stampJson } from "../history/output-format.ts";
+import { bytesJson, Columns, displayText, type Output, STAMP_HEADINGS, stampJson } from "../session/output-format.ts";
 import type { Entry } from "./level.ts";
 import { nullIfDenied } from "./permissions.ts";
 

@@ -3,7 +3,7 @@ import { PermissionType, prefixEnd } from "@quorate/api";
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { CommandError } from "../command/errors.ts";
-import { displayText } from "../history/output-format.ts";
+import { displayText } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
 import { errorKindOf, failureOf } from "../session/session-command.ts";
 

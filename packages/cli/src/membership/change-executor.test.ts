@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { cluster, member } from "../../../health/src/testing/reports.ts";
 import { CommandError } from "../command/errors.ts";
+import { FlagValues } from "../command/flags.ts";
+import { captureOutput } from "../command/testing/captured-output.ts";
 import type { ConnectionOptions } from "../connection/connection-options.ts";
 import type { StatusReport } from "../status/status-report.ts";
 import { ChangeExecutor } from "./change-executor.ts";
@@ -18,10 +20,8 @@ test("a change that was seen to be complete succeeds, even if no member responds
     if (reports.length === 0) throw new CommandError("No endpoint answers.");
     return reports.shift()!;
   });
-  const write = t.mock.method(process.stdout, "write", () => true);
+  using printed = captureOutput();
   const change = { toAdd: [], toRemove: ["a3"] };
-  await executor
-    .execute(change, reportOf(1, 2, 3), { usesJoinTokens: false }, { yes: true }, 0)
-    .finally(() => write.mock.restore());
-  assert.match(write.mock.calls.map((call) => call.arguments[0]).join(""), /Done: 2 of 2 voters answer/);
+  await executor.execute(change, reportOf(1, 2, 3), { usesJoinTokens: false }, FlagValues.of({ yes: true }), 0);
+  assert.match(printed.stdout, /Done: 2 of 2 voters answer/);
 });

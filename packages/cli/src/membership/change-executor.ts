@@ -9,6 +9,8 @@
  * If a step times out, the learners that this change has added are removed again. Changes of voters are not rolled
  * back.
  */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import { methods } from "@quorate/client/cluster";
 import {
   type Change,
@@ -33,17 +35,16 @@ import {
   stepText,
   witnessFindings,
 } from "@quorate/health";
+import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
-import type { OptionValues } from "../command/option-parser.ts";
+import type { FlagValues } from "../command/flags.ts";
+import { stepLines } from "../command/lines.ts";
+import { printLine } from "../command/output.ts";
 import { type ConnectionOptions, STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";
 import { collectStatus, diagnoseStatus } from "../status/status-collector.ts";
 import type { StatusReport } from "../status/status-report.ts";
-import { printLine } from "../command/output.ts";
-import { stepLines } from "../command/lines.ts";
-import { confirmPlan } from "../command/confirmation.ts";
-import { setTimeout as sleep } from "node:timers/promises";
 
 /** How long a removed voter that was running gets to confirm that it has deleted the CA key. */
 const KEY_DELETION_WAIT_MS = 10_000;
@@ -147,7 +148,7 @@ export class ChangeExecutor {
     change: Change,
     report: StatusReport,
     joinStrategy: JoinStrategy,
-    values: OptionValues,
+    values: FlagValues,
     waitMs: number,
   ): Promise<boolean> {
     requireMajority(report);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { storedSecret, withAesCbc } from "@quorate/kubernetes/decoding/testing/stored-objects";
-import { readFlags } from "../command/flags.ts";
+import { readFlags } from "../command/parser.ts";
 import { type Decoder, decoderOf } from "./object-decoder.ts";
 import { ENCRYPTION_FLAG } from "./object-flags.ts";
 import { ACCEPTED_CONFIGURATIONS, SECRET } from "./testing/encryption-configurations.ts";

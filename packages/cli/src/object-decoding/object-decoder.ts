@@ -5,7 +5,7 @@ import { checkMemory } from "@quorate/host/system/memory-check";
 import { type Decoded, decodeObject } from "@quorate/kubernetes/decoding/decode-object";
 import { yamlOf } from "@quorate/kubernetes/decoding/yaml";
 import type { FlagValues } from "../command/flags.ts";
-import { bytesJson } from "../history/output-format.ts";
+import { bytesJson } from "../session/output-format.ts";
 import { hasLocalKeys, readEncryptionKeys } from "./encryption-at-rest.ts";
 import { ENCRYPTION_FLAG } from "./object-flags.ts";
 

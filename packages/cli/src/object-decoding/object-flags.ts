@@ -1,7 +1,8 @@
 /** The flags of the commands that handle Kubernetes' objects. They are apart from the code, which takes time to load. */
 
 import { UsageError } from "../command/errors.ts";
-import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import type { Flag } from "../command/flags.ts";
+import { type FlagValues, flag } from "../command/flags.ts";
 
 export const ENCRYPTION_FLAG: Flag = flag(
   "encryption-provider-config",

@@ -25,14 +25,13 @@ import {
 } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { wasUsedBetween } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import { CommandError } from "../command/errors.ts";
-import { textOf } from "../command/option-parser.ts";
+import { printLine } from "../command/output.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";
 import { recreateCluster } from "./cluster-recreation.ts";
 import { newerDataLines, type OldCluster, optionalCatalog, provenanceWarnings } from "./recovery-catalog.ts";
 import type { RecoveryContext } from "./recovery-context.ts";
 import { readBackup, readCopies, readObserver, scheduledBackupAt } from "./recovery-sources.ts";
 import { hasLeaderStill, rejectIfElectable, rejectIfStartable, voterStatesOf } from "./rescue-preconditions.ts";
-import { printLine } from "../command/output.ts";
 
 /**
  * `names` are the backup of a restore, or the further copies of a rescue. Rejects with {@link CommandError} or
@@ -48,7 +47,7 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
   }
   await rejectIfRemoved(target, cachedMembers);
   if (isRescue && cachedMembers !== null && (await hasLeaderStill(context, cachedMembers))) return;
-  const to = textOf(context.values, "to");
+  const to = context.values.optional("to");
   const atMoment =
     to === undefined ? null : await (await import("./restore-to-moment.ts")).readMoment(context, to, names[0]);
   const backup = isRescue ? null : (atMoment ?? (await readBackup(context, names[0]!)));

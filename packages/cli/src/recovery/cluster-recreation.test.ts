@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { FlagValues } from "../command/flags.ts";
+import { captureOutput } from "../command/testing/captured-output.ts";
 import { recreateCluster } from "./cluster-recreation.ts";
 
-test("the old witness's record is deleted after the last check, and before the recovery takes effect", async (t) => {
-  // Hide the plan. The test runner reports through the same stream, in buffers.
-  const write = process.stdout.write.bind(process.stdout);
-  t.mock.method(process.stdout, "write", (chunk: string | Buffer) => typeof chunk === "string" || write(chunk));
+test("the old witness's record is deleted after the last check, and before the recovery takes effect", async () => {
+  using _hidden = captureOutput();
   const done: string[] = [];
   const install = async (): Promise<never> => {
     done.push("install");
@@ -28,34 +28,33 @@ test("the old witness's record is deleted after the last check, and before the r
   };
   const own = { id: 1n, name: "m1", peerUrls: [] };
   const plan = { by: "rescue", copy: { path: "/data" }, own, along: [], left: [], others: [], revision: 9 };
-  const context = { recoveryTarget, values: { yes: true }, isRunning: false, local: null, kubeadm: null };
+  const context = {
+    recoveryTarget,
+    values: FlagValues.of({ yes: true }),
+    isRunning: false,
+    local: null,
+    kubeadm: null,
+  };
   const finalCheck = async (): Promise<void> => void done.push("check");
   await assert.rejects(recreateCluster(context as never, plan as never, witness as never, finalCheck), /crashed/);
   assert.deepEqual(done, ["check", "delete", "install"]);
 });
 
-test("the start on a new machine has the settings of the old members that run, or says that they are unknown", async (t) => {
-  let printed = "";
-  const write = process.stdout.write.bind(process.stdout);
-  t.mock.method(process.stdout, "write", (chunk: string | Buffer) => {
-    if (typeof chunk !== "string") return write(chunk);
-    printed += chunk;
-    return true;
-  });
+test("the start on a new machine has the settings of the old members that run, or says that they are unknown", async () => {
   const recoveryTarget = {
     owner: null,
     planCa: async () => ({ ca: null, keepsCa: false, backupStep: null }),
     build: async () => async () => 1n,
     lockMembers: async () => null,
   };
-  const values = { yes: true, "data-dir": "/new" };
+  const values = FlagValues.of({ yes: true, "data-dir": "/new" });
   const context = { recoveryTarget, values, isRunning: false, local: null, kubeadm: null, cachedMembers: null };
   const printedWith = async (...reporters: object[]): Promise<string> => {
-    printed = "";
+    using printed = captureOutput();
     const own = { id: 1n, name: "m1", peerUrls: [] };
     const plan = { by: "rescue", copy: { path: "/data" }, own, along: [], left: [], others: [], reporters };
     await recreateCluster(context as never, { ...plan, backups: { to: "/b" } } as never, null, async () => {});
-    return printed;
+    return printed.stdout;
   };
   assert.match(
     await printedWith(),

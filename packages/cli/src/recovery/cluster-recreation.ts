@@ -1,5 +1,6 @@
 /** Carries out a recovery's plan: prints its steps, asks, begins the new cluster, and waits until that serves. */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { backupFlags, newMemberFlags, placeOf, quorumText, unknownSettingsWarnings } from "@quorate/health";
 import { INSTALLED, isBesideService, isTyped } from "@quorate/host/config/installed-service";
 import { askOwnMember, ROUTES } from "@quorate/host/pki/own-key-requests";
@@ -7,8 +8,10 @@ import type { NewClusterPlan, OldWitnessAccess, RecoveryTarget } from "@quorate/
 import { isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { idText, type Member } from "@quorate/membership";
+import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
-import { textOf } from "../command/option-parser.ts";
+import { stepLines } from "../command/lines.ts";
+import { printLine } from "../command/output.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import type { ControlClient } from "../connection/control-api.ts";
 import {
@@ -21,10 +24,6 @@ import {
 import { directoryFlag, ownCommand, shellQuote } from "../connection/suggested-commands.ts";
 import { ownMemory } from "../memory/own-process.ts";
 import { type RecoveryContext, untilServing } from "./recovery-context.ts";
-import { printLine } from "../command/output.ts";
-import { stepLines } from "../command/lines.ts";
-import { confirmPlan } from "../command/confirmation.ts";
-import { setTimeout as sleep } from "node:timers/promises";
 
 const SERVING_WITHIN_MS = 10 * 60_000;
 const ROTATABLE_WITHIN_MS = 30_000;
@@ -58,7 +57,7 @@ export async function recreateCluster(
   const keptWarning = await keptWitnessWarning(witness, recreation);
   const fenced = keptWarning === null ? witness : null;
   // With --to, the path is only that of the full backup to which the increments were applied.
-  const isAtMoment = values.to !== undefined;
+  const isAtMoment = values.isSet("to");
   const data = isAtMoment ? `the restored revision ${copy.revision}` : copy.path;
   const usersSource = isAtMoment ? "the restored data" : "the backup";
   const steps = [
@@ -112,7 +111,7 @@ export async function recreateCluster(
 
   // Raise the new cluster's revision further, because the old cluster may have accepted more writes while the operator
   // was reading the plan.
-  const raised = values.yes === true ? revision : revision + revisionsBetween(askedMs, Date.now());
+  const raised = values.isTrue("yes") ? revision : revision + revisionsBetween(askedMs, Date.now());
   if (raised > revision)
     printLine(`The revision is raised to ${raised}, because time has passed since the plan was made.`);
   const install = await recoveryTarget.build({ ...recreation, revision: raised });
@@ -259,11 +258,11 @@ function startLines(
     return [...warnings, `${ready}  the command by which the member here is always started`];
   }
 
-  const peerUrl = textOf(values, "peer-url");
+  const peerUrl = values.optional("peer-url");
   const flags = {
-    address: textOf(values, "address"),
+    address: values.optional("address"),
     "data-dir": givenDirectory(values),
-    "wal-dir": textOf(values, "wal-dir"),
+    "wal-dir": values.optional("wal-dir"),
     "listen-peer-urls": peerUrl,
     "initial-advertise-peer-urls": peerUrl,
   };

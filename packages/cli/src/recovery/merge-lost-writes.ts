@@ -20,15 +20,15 @@ import { type Choices, type Fork, forkAt, isChosen } from "@quorate/lifecycle/di
 import { NO_BYTES } from "@quorate/platform";
 import { CommandError } from "../command/errors.ts";
 import { rangeOfPrefix } from "../command/input-parsing.ts";
-import { saveSnapshot } from "../commands/ctl/snapshot.ts";
+import { printLine } from "../command/output.ts";
 import { onlyAt } from "../connection/address-choice.ts";
 import { type Address, addressText, type Credentials } from "../connection/endpoint-client.ts";
 import { changesOf } from "../history/change-stream.ts";
 import { HistoryReader, isTxnTooLarge } from "../history/history-reader.ts";
-import { counted, displayText, valuePreview } from "../history/output-format.ts";
+import { counted, displayText, valuePreview } from "../session/output-format.ts";
 import { errorKindOf } from "../session/session-command.ts";
+import { saveSnapshot } from "../session/snapshot-download.ts";
 import { type Change, Changes, findCommonRevision, type Sides, type Snapshot } from "./snapshot-diff.ts";
-import { printLine } from "../command/output.ts";
 
 export interface MergeOptions extends Choices {
   readonly copy: Copy;

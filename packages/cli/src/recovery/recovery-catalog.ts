@@ -13,10 +13,10 @@ import { idText } from "@quorate/membership";
 import { nullOnError } from "@quorate/platform";
 import { clusterOf, placesOf } from "../backup/cluster-catalog.ts";
 import { seriesWarnings } from "../backup/series-warnings.ts";
+import { printLine } from "../command/output.ts";
 import { ownCommand, shellQuote } from "../connection/suggested-commands.ts";
 import { knownDestinations } from "./backup-lookup.ts";
 import { backupSearch, type RecoveryContext } from "./recovery-context.ts";
-import { printLine } from "../command/output.ts";
 
 /** The disaster may have hit the backups' storage too, which must not hold up a recovery that does not need it. */
 const OPTIONAL_LISTING_MS = 10_000;
@@ -128,10 +128,8 @@ function argumentLines({ cluster, own }: Catalog, { history, isMeant }: NewerSta
 function restoreLine({ values }: RecoveryContext, { history, isMeant }: NewerState): string {
   const head = headOf(history);
   const path = shellQuote(`${head.place}/${head.name}`);
-  const flags = TARGET_FLAGS.flatMap((flag) =>
-    [values[flag] ?? []].flat().map((value) => `--${flag}=${shellQuote(String(value))}`),
-  );
-  if (isEncryptedName(head.name) && values.identity === undefined) flags.push("--identity=FILE");
+  const flags = TARGET_FLAGS.flatMap((flag) => values.all(flag).map((value) => `--${flag}=${shellQuote(value)}`));
+  if (isEncryptedName(head.name) && !values.isSet("identity")) flags.push("--identity=FILE");
   const command = [ownCommand(), "cluster restore", path, "--to latest", ...flags].join(" ");
 
   const subject = isMeant ? "The backups" : "Other backups, which may be of a copy or from before a rollback,";

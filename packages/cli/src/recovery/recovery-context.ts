@@ -3,13 +3,15 @@
  * and `restore`. They work in that member's data directory.
  */
 import { join, resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { directoryWithData } from "@quorate/host/pki/local-ca";
 import type { CachedMemberList, RecoveryTarget } from "@quorate/host/recovery/recovery-target";
 import { exists, existsForThisUser } from "@quorate/host/system/file-lookup";
 import { waitNoticeAt } from "@quorate/host/system/wait-notice";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
 import { CommandError, UsageError } from "../command/errors.ts";
-import { type OptionTable, type OptionValues, textOf } from "../command/option-parser.ts";
+import type { Flag, FlagValues } from "../command/flags.ts";
+import { printLine } from "../command/output.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../connection/cluster-config.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import { type ControlClient, connectToSupervisor, optionalSupervisor } from "../connection/control-api.ts";
@@ -21,24 +23,22 @@ import {
 } from "../connection/kubeadm/kubeadm-member.ts";
 import { DIRECTORY_DEFAULT } from "../connection/suggested-commands.ts";
 import type { BackupSearch } from "./backup-lookup.ts";
-import { printLine } from "../command/output.ts";
-import { setTimeout as sleep } from "node:timers/promises";
 
 const SERVING_WITHIN_MS = 30_000;
 
-export const IDENTITY_OPTIONS: OptionTable = {
-  identity: {
+export const IDENTITY_FLAGS: readonly Flag[] = [
+  {
+    name: "identity",
     type: "string",
-    multiple: true,
-    value: "FILE",
+    placeholder: "FILE",
     help: "A file with the age private key that decrypts an encrypted backup. May be repeated.",
   },
-};
+];
 
 /** The member on this machine that a recovery command operates on. */
 export interface RecoveryContext {
   readonly recoveryTarget: RecoveryTarget;
-  readonly values: OptionValues;
+  readonly values: FlagValues;
   readonly isRunning: boolean;
   /** Why the running member does not serve; null if it serves, or does not say. */
   readonly waitNotice: string | null;
@@ -70,22 +70,22 @@ interface ContextOptions {
  * Rejects with a user-facing Error.
  */
 export async function openRecoveryContext(
-  values: OptionValues,
+  values: FlagValues,
   { allowsObserver = false, ignoresKubeadm = false }: ContextOptions = {},
 ): Promise<RecoveryContext> {
   // Import the recovery module lazily, because it loads the storage engine. A static import would make shell
   // completion, which imports this file, load the engine too.
   const { isRunningIn, readCachedMemberList, RecoveryTarget } = await import("@quorate/host/recovery/recovery-target");
-  const [caFile, certFile, keyFile] = ["cacert", "cert", "key"].map((name) => textOf(values, name));
+  const [caFile, certFile, keyFile] = ["cacert", "cert", "key"].map((name) => values.optional(name));
   const givenTls =
     caFile === undefined || certFile === undefined || keyFile === undefined ? null : { caFile, certFile, keyFile };
   if (givenTls === null && (caFile ?? certFile ?? keyFile) !== undefined)
     throw new UsageError("--cacert, --cert and --key belong together");
 
   const given = givenDirectory(values);
-  const address = textOf(values, "address");
+  const address = values.optional("address");
   const found = given ?? (address === undefined ? directoryWithData(process.cwd(), allowsObserver) : undefined);
-  const connect = (values.endpoints ?? values["client-file"]) === undefined ? connectToSupervisor : optionalSupervisor;
+  const connect = values.isSet("endpoints") || values.isSet("client-file") ? optionalSupervisor : connectToSupervisor;
   const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined), connect);
   // The user gave no --data-dir, and a member's data directory was found. If a development cluster (`cluster up`) is
   // running here too, it is unclear which one the user means. A stopped development cluster is ignored, because it may
@@ -96,7 +96,7 @@ export async function openRecoveryContext(
     );
   }
 
-  const describesNewMember = (address ?? textOf(values, "peer-url")) !== undefined;
+  const describesNewMember = (address ?? values.optional("peer-url")) !== undefined;
   const kubeadm =
     ignoresKubeadm || describesNewMember
       ? null
@@ -107,7 +107,7 @@ export async function openRecoveryContext(
   }
 
   let dataDirectory = found ?? kubeadm?.dataDirectory;
-  let peerUrl = textOf(values, "peer-url") ?? kubeadm?.peerUrls;
+  let peerUrl = values.optional("peer-url") ?? kubeadm?.peerUrls;
   if (local !== null) {
     // Prefer a running member, then a member that has data.
     const members = [...local.members];
@@ -116,7 +116,7 @@ export async function openRecoveryContext(
     [peerUrl, { dataDirectory }] = members[runs.indexOf(true)] ?? withData ?? members[0]!;
   }
 
-  const walDirectory = textOf(values, "wal-dir") ?? (process.env.ETCD_WAL_DIR || kubeadm?.walDirectory);
+  const walDirectory = values.optional("wal-dir") ?? (process.env.ETCD_WAL_DIR || kubeadm?.walDirectory);
   const name = local?.members.get(peerUrl!)?.name ?? kubeadm?.name;
   const settings = {
     name,
@@ -126,7 +126,7 @@ export async function openRecoveryContext(
     "initial-advertise-peer-urls": peerUrl,
   };
   const defined = Object.entries(settings).filter((each): each is [string, string] => each[1] !== undefined);
-  const identityFiles = [values.identity ?? []].flat().map(String);
+  const identityFiles = values.all("identity");
   const tls = givenTls ?? kubeadm?.peerTls ?? null;
   const recoveryTarget = await RecoveryTarget.open({
     settings: new Map(defined),
@@ -176,7 +176,7 @@ async function localCluster(
 export function backupSearch({ recoveryTarget, values, local }: RecoveryContext): BackupSearch {
   const members = [recoveryTarget.config, ...(local?.members.values() ?? [])];
   return {
-    from: textOf(values, "from"),
+    from: values.optional("from"),
     dataDirectories: members.map(({ dataDirectory }) => dataDirectory),
     environment: process.env,
     downloadPath: () => recoveryTarget.freePath(),

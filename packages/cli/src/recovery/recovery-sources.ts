@@ -8,15 +8,16 @@ import type { CachedMemberList, Copy, CorruptDirectory } from "@quorate/host/rec
 import { exists } from "@quorate/host/system/file-lookup";
 import { BEFORE_STOP_WARNING } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { CommandError } from "../command/errors.ts";
-import { saveSnapshot } from "../commands/ctl/snapshot.ts";
+import { FlagValues } from "../command/flags.ts";
+import { printLine } from "../command/output.ts";
 import { resolveConnection } from "../connection/connection-options.ts";
 import { Endpoint, parseAddress } from "../connection/endpoint-client.ts";
+import { saveSnapshot } from "../session/snapshot-download.ts";
 import { reportAt } from "../status/status-via-observer.ts";
 import { findBackup } from "./backup-lookup.ts";
 import { corruptDirectoryAt, salvageAndReport } from "./corruption-salvage.ts";
 import { clientAt } from "./merge-lost-writes.ts";
 import { backupSearch, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
-import { printLine } from "../command/output.ts";
 
 /** The number of observers that are tried, most advanced first. Each may cost a timeout. */
 const OBSERVERS_TRIED_MAX = 3;
@@ -125,7 +126,7 @@ export async function readObserver(
   for (const { id, name, clientUrls } of [...candidates.values()].slice(0, OBSERVERS_TRIED_MAX)) {
     for (const url of clientUrls) {
       try {
-        const options = { ...values, "data-dir": target.config.dataDirectory, endpoints: url };
+        const options = values.with(FlagValues.of({ "data-dir": target.config.dataDirectory, endpoints: url }));
         const { credentials } = await resolveConnection(options, { ignoresUser: true });
         const address = parseAddress(url, false);
         const endpoint = new Endpoint(address, credentials, SOURCE_TIMEOUT_MS);

@@ -6,13 +6,13 @@ import type { Copy } from "@quorate/host/recovery/recovery-target";
 import { writePointInTime } from "../backup/point-in-time.ts";
 import { selectionOf } from "../backup/source-arguments.ts";
 import { CommandError, UsageError } from "../command/errors.ts";
+import { printLine } from "../command/output.ts";
 import { terminal } from "../command/terminal.ts";
-import { Output } from "../history/output-format.ts";
+import { Output } from "../session/output-format.ts";
 import { momentOf } from "../time/time-arguments.ts";
 import { parsedOperand } from "./backup-lookup.ts";
 import { catalogForMoment, provenanceWarnings } from "./recovery-catalog.ts";
 import { backupSearch, type RecoveryContext } from "./recovery-context.ts";
-import { printLine } from "../command/output.ts";
 
 const HOW_TO_NAME = 'To restore from one of them, run this command again with its name after "restore".';
 
@@ -24,7 +24,7 @@ export async function readMoment(context: RecoveryContext, to: string, given: st
   const { recoveryTarget: target, values, cachedMembers: old } = context;
   const moment = parsed(to);
   const { place, name } = selectionOf(parsedOperand(given, backupSearch(context), "destination"));
-  const identities = readIdentities([values.identity ?? []].flat().map(String));
+  const identities = readIdentities(values.all("identity"));
 
   const running = await target.findRunningMembers(old);
   const catalog = await catalogForMoment(context, { old, running }, place);

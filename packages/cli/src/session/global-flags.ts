@@ -2,7 +2,9 @@
  * The global flags of `quorate ctl`: etcdctl's flags, with the same defaults and (except for one) the same help texts,
  * plus --client-file.
  */
-import { type Flag, flag, WRITE_OUT } from "../command/flags.ts";
+
+import type { Flag } from "../command/flags.ts";
+import { flag, WRITE_OUT } from "../command/flags.ts";
 
 /** The flags shared with etcdctl. Each can also be set by an ETCDCTL_ environment variable. */
 export const SHARED_FLAGS: readonly Flag[] = [

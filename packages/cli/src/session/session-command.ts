@@ -6,7 +6,7 @@ import { type ErrorKind, UNFIT_EXPLANATION } from "@quorate/api";
 import { StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { type Cluster, isBehind, isUnfit, kindOf } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
-import type { Command, CommandGroup } from "../command/command-tree.ts";
+import type { Command, CommandGroup } from "../command/command.ts";
 import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import { type CommandIo, Session } from "./session.ts";
 
@@ -15,6 +15,10 @@ export interface CtlCommand extends Omit<Command, "run" | "operandCount"> {
   readonly variables?: readonly string[];
   /** True if the command accepts `--write-out=yaml`. */
   readonly writesYaml?: boolean;
+  /** If true, the default endpoint is etcdctl's, as for `quorate lock`, and not this machine's cluster. */
+  readonly ignoresLocalCluster?: boolean;
+  /** True if stdin or stdout may be a key file, which a password prompt must stay out of. */
+  readonly carriesKeyFile?: boolean;
   /**
    * Runs the command. `dashAt` is the number of operands before `--`, or null if there is no `--`. May throw
    * CommandError or StoreError.

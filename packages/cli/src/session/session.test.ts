@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CommandError } from "../command/errors.ts";
-import { readFlags } from "../command/flags.ts";
+import { readFlags } from "../command/parser.ts";
 import { GLOBAL_FLAGS } from "./global-flags.ts";
 import { reportOutages, withEnvironment } from "./session.ts";
 

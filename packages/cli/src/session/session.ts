@@ -3,24 +3,21 @@
  * opened lazily, so that invalid arguments are reported without connecting.
  */
 
-import type { Readable } from "node:stream";
 import type { Init, KeyValue, RangeRequest, RangeResponse, ResponseHeader } from "@quorate/api/messages";
 import type { ClientFileSource } from "@quorate/client/client-file";
 import type { CallLimits, Cluster, IssuedToken, Method, User } from "@quorate/client/cluster";
 import { HIDDEN, nullOnError, parseDurationMs } from "@quorate/platform";
-import type { Output } from "../command/command-tree.ts";
+import type { Output } from "../command/command.ts";
 import { CommandError } from "../command/errors.ts";
-import { type Flag, type FlagValues, readFlags } from "../command/flags.ts";
-import type { Screen } from "../command/progress-bar.ts";
+import type { Flag, FlagValues } from "../command/flags.ts";
+import { readFlags } from "../command/parser.ts";
 import { messageResult, Printer, type Result } from "../command/result-printer.ts";
-import type { MemoryWatch } from "../memory/memory-watch.ts";
+import type { Terminal } from "../command/terminal.ts";
 import { type ClientFileChoice, chooseClientFile, endpointConflictWarning } from "./client-file-precedence.ts";
 import { clientFileAt, clusterAt, withFlagNames } from "./connection-options.ts";
-import type { Terminal } from "../command/terminal.ts";
 import { SHARED_FLAGS } from "./global-flags.ts";
 import { type memberAtLoopback, SECURE_LOOPBACK } from "./loopback-port.ts";
 import { programNameOf } from "./user-agent.ts";
-import { printLine } from "../command/output.ts";
 
 /** The terminal of a session, and the code that it calls only in rare cases. That is passed in, to keep it out of the bundle of `ctl`. */
 export interface CommandIo extends Terminal {

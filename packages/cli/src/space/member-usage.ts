@@ -8,7 +8,7 @@ import {
 } from "@quorate/api/messages";
 import { AccessError, StoreError } from "@quorate/client";
 import { type CallLimits, type Cluster, methods } from "@quorate/client/cluster";
-import { endpointsOf, withEndpoint } from "../commands/ctl/endpoint.ts";
+import { endpointsOf, withEndpoint } from "../session/each-endpoint.ts";
 import { nullIfUnimplemented, ownMethod } from "../session/own-methods.ts";
 import type { Session } from "../session/session.ts";
 

@@ -3,18 +3,18 @@
  * is well, and `cluster status` then looks further, or says that it cannot tell.
  */
 import { type Finding, finding, nameOf } from "@quorate/health";
-import type { OptionValues } from "../command/option-parser.ts";
+import type { FlagValues } from "../command/flags.ts";
 import { type ConnectionOptions, clientFileOf, setting } from "../connection/connection-options.ts";
 import { type Address, addressText, parseAddress } from "../connection/endpoint-client.ts";
 import type { StatusReport } from "./status-report.ts";
 import { cachedListOfLocalCluster } from "./status-via-peer-port.ts";
 
-export function usesEndpointsOfClientFile(values: OptionValues): boolean {
+export function usesEndpointsOfClientFile(values: FlagValues): boolean {
   return clientFileOf(values) !== null && setting(values, "endpoints") === undefined;
 }
 
 /** Returns the voters that are not among the endpoints, or null if this machine has no member that knows them. */
-export function unlistedVoters(values: OptionValues, connection: ConnectionOptions): Address[] | null {
+export function unlistedVoters(values: FlagValues, connection: ConnectionOptions): Address[] | null {
   const list = cachedListOfLocalCluster(values, connection);
   if (list === null) return null;
 

@@ -8,7 +8,7 @@ import { readCachedMemberList } from "@quorate/host/data-directory/member-list-c
 import { directoryWithData } from "@quorate/host/pki/local-ca";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { nullOnError, throwIfBroken } from "@quorate/platform";
-import type { OptionValues } from "../command/option-parser.ts";
+import type { FlagValues } from "../command/flags.ts";
 import { localMemberList } from "../connection/cached-members.ts";
 import { readClusterConfig } from "../connection/cluster-config.ts";
 import {
@@ -22,7 +22,7 @@ import { DIRECTORY_DEFAULT } from "../connection/suggested-commands.ts";
 const ABOUT_QUORUM: readonly FindingKind[] = ["no-quorum", "no-leader", "unreachable"];
 
 /** Resolves with no findings unless the endpoints are those of a cluster that has a member here. */
-export async function findingsAtPeerPorts(values: OptionValues, connection: ConnectionOptions): Promise<Finding[]> {
+export async function findingsAtPeerPorts(values: FlagValues, connection: ConnectionOptions): Promise<Finding[]> {
   try {
     const { kubeadm } = connection;
     const list = cachedListOfLocalCluster(values, connection);
@@ -44,7 +44,7 @@ export async function findingsAtPeerPorts(values: OptionValues, connection: Conn
 }
 
 /** Returns the member list that a member on this machine has cached, if the endpoints are its cluster's and it is readable. */
-export function cachedListOfLocalCluster(values: OptionValues, connection: ConnectionOptions): CachedMemberList | null {
+export function cachedListOfLocalCluster(values: FlagValues, connection: ConnectionOptions): CachedMemberList | null {
   const given = givenDirectory(values) ?? connection.kubeadm?.dataDirectory;
   const list = nullOnError(() => cachedListIn(given ?? directoryWithData(process.cwd()) ?? DIRECTORY_DEFAULT)) ?? null;
   const urls = list?.members.flatMap(({ clientUrls }) => clientUrls) ?? [];

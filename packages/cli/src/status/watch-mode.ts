@@ -3,8 +3,7 @@
  * latest result. For a pipe or file, the status is appended whenever it changes.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { writeOut } from "../command/output.ts";
-import { outputError } from "../command/output.ts";
+import { standardOutput, writeOut } from "../command/output.ts";
 import { stopSignal } from "../command/signals.ts";
 
 export interface RenderedStatus {
@@ -40,7 +39,7 @@ export async function watchStatus<MemberResult extends RenderedStatus>(
     else if (shown.fingerprint !== fingerprint)
       writeOut(isForPrograms ? shown.text : `${now.toISOString()}\n${shown.text}\n`);
     fingerprint = shown.fingerprint;
-    if (outputError() !== null) return shown;
+    if (standardOutput.error !== null) return shown;
 
     await sleep(REFRESH_INTERVAL_MS, null, { signal: stop }).catch(() => {});
     if (stop.aborted) return shown;

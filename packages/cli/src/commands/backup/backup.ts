@@ -12,7 +12,7 @@ import { placeOf, sourceOf } from "../../backup/source-arguments.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { Printer, type Result } from "../../command/result-printer.ts";
 import { adoptSettingsOfDestination } from "../../connection/kubeadm/kubeadm-member.ts";
-import { Columns } from "../../history/output-format.ts";
+import { Columns } from "../../session/output-format.ts";
 import type { CtlGroup } from "../../session/session-command.ts";
 import { exportCommand } from "./export.ts";
 

@@ -12,7 +12,7 @@ import { CommandError, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { adoptSettingsOfDestination } from "../../connection/kubeadm/kubeadm-member.ts";
 import { identitiesOf } from "../../history/backup-reader.ts";
-import { Output } from "../../history/output-format.ts";
+import { Output } from "../../session/output-format.ts";
 import type { Session } from "../../session/session.ts";
 import { type CtlCommand, failureOf, onlyOperand } from "../../session/session-command.ts";
 import { momentOf } from "../../time/time-arguments.ts";

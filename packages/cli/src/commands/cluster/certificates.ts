@@ -11,42 +11,57 @@ import { nullOnError } from "@quorate/platform";
 import { DAYS_MAX } from "../../certificates/client-credentials-file.ts";
 import { type CertificateFile, reportOn } from "../../certificates/expiry-report.ts";
 import type { LocalCa } from "../../certificates/trust-check.ts";
-import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
+import type { Definition } from "../../command/command.ts";
+import { DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
-import { type OptionTable, type OptionValues, type Subcommand, wholeNumber } from "../../command/option-parser.ts";
+import type { Flag } from "../../command/flags.ts";
+import { FlagValues } from "../../command/flags.ts";
+import { printLine, writeOut } from "../../command/output.ts";
 import {
-  CONNECTION_OPTIONS,
+  CONNECTION_FLAGS,
   clientFileOf,
   givenDirectory,
   resolveConnection,
   setting,
   trustedCaOf,
 } from "../../connection/connection-options.ts";
-import { HOST_MEMBER_OPTIONS } from "../../connection/member-on-this-host.ts";
+import { DATA_DIR_FLAG } from "../../connection/member-on-this-host.ts";
 import { ownCommand } from "../../connection/suggested-commands.ts";
-import { printLine } from "../../command/output.ts";
-import { writeOut } from "../../command/output.ts";
 
-const CERTIFICATES_OPTIONS: OptionTable = {
-  renew: { type: "boolean", help: "Renew the named client files or, without a FILE, the certificates of all members." },
-  days: {
+const CERTIFICATES_FLAGS: readonly Flag[] = [
+  {
+    name: "renew",
+    type: "bool",
+    help: "Renew the named client files or, without a FILE, the certificates of all members.",
+  },
+  {
+    name: "days",
     type: "string",
-    value: "DAYS",
+    placeholder: "DAYS",
     help: "How long renewed client files are valid. Default: the original validity period of each.",
   },
-  "rotate-ca": { type: "boolean", help: "Replace the built-in CA and its key, or resume that." },
-  "drop-old-clients": {
-    type: "boolean",
+  { name: "rotate-ca", type: "bool", help: "Replace the built-in CA and its key, or resume that." },
+  {
+    name: "drop-old-clients",
+    type: "bool",
     help: "Reject the client certificates of the CAs that a rotation has replaced.",
   },
-  "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
-  ...CONFIRMATION_OPTIONS,
-  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
-  ...CONNECTION_OPTIONS,
-};
+  {
+    name: "write-out",
+    type: "string",
+    short: "w",
+    placeholder: "table",
+    help: "table or json.",
+    choices: ["table", "json"],
+  },
+  DRY_RUN_FLAG,
+  YES_FLAG,
+  DATA_DIR_FLAG,
+  ...CONNECTION_FLAGS,
+];
 
-export const CERTIFICATES_COMMAND: Subcommand = {
-  usage: `quorate cluster certificates [FILE...] [flags]
+export const CERTIFICATES_COMMAND: Definition = {
+  description: `quorate cluster certificates [FILE...] [flags]
     Show when certificates expire: those of all members, Quorate's or etcd's, of their certificate authority (CA), and of the FILEs, which
     are client files or certificates. It also works when they have expired, and prints what to do. Each FILE is verified against the
     cluster's CA. The cluster is that of --endpoints or --client-file, else that of the member on this machine, else the first FILE's.
@@ -61,34 +76,34 @@ export const CERTIFICATES_COMMAND: Subcommand = {
   quorate cluster certificates --drop-old-clients [flags]
     On the machine of such a voter: replace the CA and its key without downtime, and list the clients that still use the old CA. After
     Ctrl-C, run it again. Old client files keep working until --drop-old-clients; --renew FILE moves one to the new CA.`,
-  options: CERTIFICATES_OPTIONS,
+  flags: CERTIFICATES_FLAGS,
   epilog: `Exit codes: 0 all are valid for 30 more days, or were renewed or rotated; 1 some expire sooner, have expired, are not yet valid, are of another
 cluster or revoked, were not seen or were not renewed or rotated; 2 invalid arguments, or a FILE that is unreadable or has the wrong key.`,
   run,
 };
 
-async function run(flags: OptionValues, names: readonly string[]): Promise<number> {
-  const days = wholeNumber(flags, "days", 1, DAYS_MAX);
-  if (days !== undefined && (flags.renew !== true || names.length === 0))
+async function run(flags: FlagValues, names: readonly string[]): Promise<number> {
+  const days = flags.wholeNumber("days", 1, DAYS_MAX);
+  if (days !== undefined && (!flags.isTrue("renew") || names.length === 0))
     throw new UsageError("--days goes with --renew FILE");
-  const format = flags["write-out"] ?? "table";
+  const format = flags.given("write-out") ?? "table";
   if (format !== "table" && format !== "json")
     throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);
-  if (format === "json" && flags.renew === true) throw new UsageError("--write-out json does not go with --renew");
-  const rotationFlag = ["rotate-ca", "drop-old-clients"].find((name) => flags[name] === true);
+  if (format === "json" && flags.isTrue("renew")) throw new UsageError("--write-out json does not go with --renew");
+  const rotationFlag = ["rotate-ca", "drop-old-clients"].find((name) => flags.isTrue(name));
   if (rotationFlag !== undefined) {
     const other =
-      names.length > 0 ? "a FILE" : flags.renew === true ? "--renew" : format === "json" ? "--write-out json" : null;
+      names.length > 0 ? "a FILE" : flags.isTrue("renew") ? "--renew" : format === "json" ? "--write-out json" : null;
     if (other !== null) throw new UsageError(`--${rotationFlag} does not go with ${other}`);
     // The data directory alone selects the cluster, so these flags would suggest that another one is changed.
-    const remote = ["endpoints", "client-file"].find((name) => flags[name] !== undefined);
+    const remote = ["endpoints", "client-file"].find((name) => flags.isSet(name));
     if (remote !== undefined)
       throw new UsageError(
         `--${rotationFlag} does not go with --${remote}: run it on the machine of a voter, whose --data-dir selects the cluster`,
       );
     return (await import("../../certificates/ca-rotation.ts")).rotationCommand(flags);
   }
-  // Imported lazily: these modules load much of the server, and shell completion imports this file.
+  // Imported lazily: these modules load much of `host`, and shell completion imports this file.
   const { certificatesInFile, checkKeyInFile } = await import("@quorate/host/pki/certificate-inspection");
   const { scanCertificates } = await import("../../certificates/certificate-scan.ts");
   const { renewFiles, renewMembers } = await import("../../certificates/certificate-renewal.ts");
@@ -101,7 +116,7 @@ async function run(flags: OptionValues, names: readonly string[]): Promise<numbe
   };
   const files = names.map((path) => ({ ...readCertificateFile(path, readWithKey), isArgument: true }));
 
-  if (flags.renew === true && files.length > 0) {
+  if (flags.isTrue("renew") && files.length > 0) {
     const other = files.find(({ isClientFile }) => !isClientFile);
     if (other !== undefined) {
       throw new CommandError(
@@ -116,11 +131,11 @@ async function run(flags: OptionValues, names: readonly string[]): Promise<numbe
   // do so if the member on this machine and the file belong to different clusters.
   const local = localCaOf(flags);
   const locatingFile = files.find((file) => file.isClientFile && !isOfAnotherCluster(file, local));
-  const locatingPath = flags.endpoints === undefined ? locatingFile?.name : undefined;
-  const values: OptionValues = { "client-file": locatingPath, ...flags };
+  const locatingPath = flags.isSet("endpoints") ? undefined : locatingFile?.name;
+  const values = flags.withDefaults(FlagValues.of({ "client-file": locatingPath }));
   const connection = await resolveConnection(values, { allowExpired: true });
   let presentations = await scanCertificates(connection, values);
-  if (values.renew === true) {
+  if (values.isTrue("renew")) {
     if (!(await renewMembers(presentations.presentations, values))) return 0;
     presentations = await scanCertificates(connection, values);
     printLine("");
@@ -155,9 +170,9 @@ async function run(flags: OptionValues, names: readonly string[]): Promise<numbe
  * Returns the built-in CA of the member on this machine. Returns null if there is none, or if this user cannot read its
  * files. Also returns null if --endpoints or --client-file selects the cluster and --data-dir is not given.
  */
-function localCaOf(flags: OptionValues): LocalCa | null {
-  const isNamed = flags.endpoints !== undefined || flags["client-file"] !== undefined;
-  if (isNamed && flags["data-dir"] === undefined) return null;
+function localCaOf(flags: FlagValues): LocalCa | null {
+  const isNamed = flags.isSet("endpoints") || flags.isSet("client-file");
+  if (isNamed && !flags.isSet("data-dir")) return null;
   const directory = directoryWithCa(givenDirectory(flags), process.cwd());
   const certificates = directory === null ? [] : caCertificates(directory);
   return certificates.length === 0 ? null : { directory: directory!, certificates };

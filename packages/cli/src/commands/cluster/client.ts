@@ -16,31 +16,30 @@ import {
   newClientFile,
   replaceFile,
 } from "../../certificates/client-credentials-file.ts";
+import type { Definition } from "../../command/command.ts";
 import { throwAsFailure, UsageError } from "../../command/errors.ts";
-import {
-  type OptionTable,
-  type OptionValues,
-  type Subcommand,
-  textOf,
-  wholeNumber,
-} from "../../command/option-parser.ts";
-import { HOST_MEMBER_OPTIONS, signingDirectory, voterEndpoints } from "../../connection/member-on-this-host.ts";
+import type { Flag, FlagValues } from "../../command/flags.ts";
+import { printLine, printWarning, writeOut } from "../../command/output.ts";
+import { HOST_MEMBER_FLAGS, signingDirectory, voterEndpoints } from "../../connection/member-on-this-host.ts";
 import { ownCommand, shellQuote } from "../../connection/suggested-commands.ts";
-import { printLine } from "../../command/output.ts";
-import { printWarning } from "../../command/output.ts";
-import { writeOut } from "../../command/output.ts";
 
-const CLIENT_OPTIONS: OptionTable = {
-  out: {
+const CLIENT_FLAGS: readonly Flag[] = [
+  {
+    name: "out",
     type: "string",
     short: "o",
-    value: "FILE",
+    placeholder: "FILE",
     help: "The file to write; - is standard output. Default: NAME.pem.",
   },
-  days: { type: "string", value: "365", help: "How many days the certificate is valid." },
-  split: { type: "string", value: "FILE", help: "Write the CA certificate of this client file to a separate file." },
-  ...HOST_MEMBER_OPTIONS,
-};
+  { name: "days", type: "string", placeholder: "365", help: "How many days the certificate is valid." },
+  {
+    name: "split",
+    type: "string",
+    placeholder: "FILE",
+    help: "Write the CA certificate of this client file to a separate file.",
+  },
+  ...HOST_MEMBER_FLAGS,
+];
 
 /**
  * The earliest plausible system time. A clock that shows a date before this release is wrong, as on a machine without a
@@ -48,23 +47,23 @@ const CLIENT_OPTIONS: OptionTable = {
  */
 const CLOCK_MS_MIN = Date.UTC(2026, 0, 1);
 
-export const CLIENT_COMMAND: Subcommand = {
-  usage: `quorate cluster client NAME [flags]
+export const CLIENT_COMMAND: Definition = {
+  description: `quorate cluster client NAME [flags]
     Issue client credentials for a program or a person on another machine. The file contains the members' addresses, the CA
     certificate, a key and a client certificate. If authentication is enabled, its holder is authenticated as the user NAME.
 
   quorate cluster client --split FILE
     On any machine: for etcdctl and the clients of other languages, which need the CA certificate in a separate file.`,
-  options: CLIENT_OPTIONS,
+  flags: CLIENT_FLAGS,
   epilog: "Exit codes: 0 the file is written; 1 it is not; 2 invalid arguments.",
   run,
 };
 
-async function run(values: OptionValues, names: readonly string[]): Promise<number> {
-  const empty = ["out", "split"].find((each) => values[each] === "");
+async function run(values: FlagValues, names: readonly string[]): Promise<number> {
+  const empty = ["out", "split"].find((each) => values.given(each) === "");
   if (empty !== undefined) throw new UsageError(`--${empty} has no value`);
-  const splitPath = textOf(values, "split");
-  if (splitPath !== undefined && (names.length > 0 || values.out !== undefined || values.days !== undefined)) {
+  const splitPath = values.optional("split");
+  if (splitPath !== undefined && (names.length > 0 || values.isSet("out") || values.isSet("days"))) {
     throw new UsageError("--split takes an existing client file, and nothing else");
   }
   try {
@@ -87,9 +86,9 @@ function nameIn(names: readonly string[]): string {
   return name;
 }
 
-async function write(name: string, values: OptionValues): Promise<void> {
-  const days = wholeNumber(values, "days", 1, DAYS_MAX) ?? 365;
-  const path = textOf(values, "out") ?? `${name}.pem`;
+async function write(name: string, values: FlagValues): Promise<void> {
+  const days = values.wholeNumber("days", 1, DAYS_MAX) ?? 365;
+  const path = values.optional("out") ?? `${name}.pem`;
   const directory = signingDirectory(values);
   // This throws if the user cannot issue certificates, which matters more than any problem with the file.
   signingCertificate(directory);

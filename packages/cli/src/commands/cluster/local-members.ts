@@ -3,12 +3,14 @@
 import { hasMajority, quorumText, type VoterState, witnessViewOf } from "@quorate/health";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { membersAt } from "@quorate/local-cluster/member-probes";
-import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
+import type { Definition } from "../../command/command.ts";
+import { confirmPlan, DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
-import type { OptionTable, OptionValues, Subcommand } from "../../command/option-parser.ts";
+import type { Flag, FlagValues } from "../../command/flags.ts";
+import { printLine } from "../../command/output.ts";
 import { localMemberList } from "../../connection/cached-members.ts";
 import { type ClusterConfig, peerUrl } from "../../connection/cluster-config.ts";
-import { CONNECTION_OPTIONS } from "../../connection/connection-options.ts";
+import { LOGIN_FLAGS } from "../../connection/connection-options.ts";
 import type { Outcome } from "../../connection/control-api.ts";
 import { DIRECTORY_DEFAULT, directoryOf, ownCommand, shownDirectory } from "../../connection/suggested-commands.ts";
 import { localAddChange, noMember } from "../../local-cluster/member-arguments.ts";
@@ -17,52 +19,50 @@ import {
   requireClusterConfig,
   requireSupervisor,
 } from "../../local-cluster/membership-change.ts";
-import { printLine } from "../../command/output.ts";
-import { confirmPlan } from "../../command/confirmation.ts";
 
-const START_OPTIONS: OptionTable = {
-  "data-dir": {
+const START_FLAGS: readonly Flag[] = [
+  {
+    name: "data-dir",
     type: "string",
-    value: `./${DIRECTORY_DEFAULT}`,
+    placeholder: `./${DIRECTORY_DEFAULT}`,
     help: "The cluster's directory; the same as for quorate cluster up.",
   },
-};
+];
 
-const STOP_OPTIONS: OptionTable = { ...CONFIRMATION_OPTIONS, ...START_OPTIONS };
+const STOP_FLAGS: readonly Flag[] = [DRY_RUN_FLAG, YES_FLAG, ...START_FLAGS];
 
-export const START_COMMAND: Subcommand = {
-  usage: `quorate cluster start [NAME...] [flags]
+export const START_COMMAND: Definition = {
+  description: `quorate cluster start [NAME...] [flags]
     Restart members that have exited in a running cluster of quorate cluster up. Without names: all that have exited.`,
-  options: START_OPTIONS,
+  flags: START_FLAGS,
   epilog: "Exit codes: 0 these members are ready; 1 one is not; 2 invalid arguments.",
   run: start,
 };
 
-export const STOP_COMMAND: Subcommand = {
-  usage: `quorate cluster stop [NAME...] [flags]
+export const STOP_COMMAND: Definition = {
+  description: `quorate cluster stop [NAME...] [flags]
     Stop members of a cluster of quorate cluster up, until quorate cluster start brings them back. Without names: the whole
     cluster. It asks for confirmation only if the remaining members would lose the quorum.`,
-  options: STOP_OPTIONS,
+  flags: STOP_FLAGS,
   epilog: "Exit codes: 0 these members have stopped; 1 one has not; 2 invalid arguments.",
   run: stop,
 };
 
-export const ADD_COMMAND: Subcommand = {
-  usage: `quorate cluster add [NAME] [flags]
+export const ADD_COMMAND: Definition = {
+  description: `quorate cluster add [NAME] [flags]
     Add a member to a cluster of quorate cluster up, which is still running. It joins as a learner, and is promoted when
     it has caught up. Without a name: the next of m1, m2, ... After Ctrl-C, call it again.
     For any other cluster, use quorate cluster resize or quorate cluster invite.`,
-  options: {
-    wait: { type: "string", value: "5m", help: "How long the new member may take to catch up." },
-    ...STOP_OPTIONS,
-    user: CONNECTION_OPTIONS.user!,
-    password: CONNECTION_OPTIONS.password!,
-  },
+  flags: [
+    { name: "wait", type: "string", placeholder: "5m", help: "How long the new member may take to catch up." },
+    ...STOP_FLAGS,
+    ...LOGIN_FLAGS,
+  ],
   epilog: "Exit codes: 0 the member votes; 1 it does not, and it says what was done; 2 invalid arguments.",
   run: add,
 };
 
-async function start(values: OptionValues, names: readonly string[]): Promise<number> {
+async function start(values: FlagValues, names: readonly string[]): Promise<number> {
   const directory = directoryOf(values);
   rejectUnknownNames(names, requireClusterConfig(directory));
   const control = await requireSupervisor(directory);
@@ -72,7 +72,7 @@ async function start(values: OptionValues, names: readonly string[]): Promise<nu
   return 0;
 }
 
-async function stop(values: OptionValues, names: readonly string[]): Promise<number> {
+async function stop(values: FlagValues, names: readonly string[]): Promise<number> {
   const directory = directoryOf(values);
   const config = requireClusterConfig(directory);
   rejectUnknownNames(names, config);
@@ -85,13 +85,13 @@ async function stop(values: OptionValues, names: readonly string[]): Promise<num
     printLine(`stop ${[...new Set(names)].join(", ")}: after this step ${quorumText(after)}${stops}`);
     const costsMajority = hasMajority(before) && !hasMajority(after) && after.some(({ isReachable }) => isReachable);
     if (costsMajority) await confirmPlan(values);
-  } else if (values["dry-run"] === true) {
+  } else if (values.isTrue("dry-run")) {
     printLine(`stop all members: the cluster shuts down, and its data stays in ${shownDirectory(directory)}`);
   }
-  return values["dry-run"] === true ? 0 : printOutcomes(await control.stopMembers(names));
+  return values.isTrue("dry-run") ? 0 : printOutcomes(await control.stopMembers(names));
 }
 
-async function add(values: OptionValues, names: readonly string[]): Promise<number> {
+async function add(values: FlagValues, names: readonly string[]): Promise<number> {
   if (names.length > 1) throw new UsageError("name one member, or none");
   await requireLocalCluster(directoryOf(values));
   return changeLocalMembership(values, (view) => localAddChange(view, names[0]));

@@ -19,11 +19,14 @@ import {
 } from "@quorate/health";
 import { invite, isBuiltInCaFile } from "@quorate/host/pki/local-ca";
 import { parseUrl } from "@quorate/membership";
-import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
+import type { Definition } from "../../command/command.ts";
+import { DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
-import { type OptionTable, type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
+import type { Flag } from "../../command/flags.ts";
+import { FlagValues } from "../../command/flags.ts";
+import { printLine } from "../../command/output.ts";
 import {
-  CONNECTION_OPTIONS,
+  CONNECTION_FLAGS,
   type ConnectionOptions,
   givenDirectory,
   resolveConnection,
@@ -32,7 +35,7 @@ import {
 } from "../../connection/connection-options.ts";
 import { connectToSupervisor, optionalSupervisor } from "../../connection/control-api.ts";
 import { KUBEADM_ADDITION } from "../../connection/kubeadm/kubeadm-advice.ts";
-import { clusterMismatch, HOST_MEMBER_OPTIONS, NAME_ENDPOINTS, onVoter } from "../../connection/member-on-this-host.ts";
+import { clusterMismatch, DATA_DIR_FLAG, NAME_ENDPOINTS, onVoter } from "../../connection/member-on-this-host.ts";
 import { commandFormatterFor, DIRECTORY_DEFAULT, ownCommand, shellQuote } from "../../connection/suggested-commands.ts";
 import { localRemoveChange, localReplaceChange, localResizeChange } from "../../local-cluster/member-arguments.ts";
 import {
@@ -53,33 +56,40 @@ import {
 } from "../../membership/change-executor.ts";
 import { findMember, hostOf, removeChange, replaceChange, resizeChange } from "../../membership/member-arguments.ts";
 import type { StatusReport } from "../../status/status-report.ts";
-import { lifetimeOf, lifetimeText } from "./invite.ts";
-import { printLine } from "../../command/output.ts";
+import { lifetimeOf, lifetimeText } from "../../time/lifetime.ts";
 
-const RESIZE_OPTIONS: OptionTable = {
-  wait: { type: "string", value: "1h", help: "How long a new member may take to be started and to catch up." },
-  ...CONFIRMATION_OPTIONS,
-  "data-dir": {
-    ...HOST_MEMBER_OPTIONS["data-dir"]!,
+const RESIZE_FLAGS: readonly Flag[] = [
+  {
+    name: "wait",
+    type: "string",
+    placeholder: "1h",
+    help: "How long a new member may take to be started and to catch up.",
+  },
+  DRY_RUN_FLAG,
+  YES_FLAG,
+  {
+    ...DATA_DIR_FLAG,
     help: "The data directory of the member on this machine, or that of cluster up. Default: $ETCD_DATA_DIR, or the one that is found.",
   },
-  ...CONNECTION_OPTIONS,
-};
+  ...CONNECTION_FLAGS,
+];
 
-export const REMOVE_COMMAND: Subcommand = {
-  usage: `quorate cluster remove MEMBER [flags]
+export const REMOVE_COMMAND: Definition = {
+  description: `quorate cluster remove MEMBER [flags]
     Remove a member from a running cluster. MEMBER is its name, address or ID. A leader first transfers its leadership. The
     command rejects a removal that would cost the quorum or leave no voter. The removed member exits, and keeps its data.
     In a cluster of quorate cluster up, that data is moved to aside/ in the cluster's directory. After Ctrl-C, run it again.`,
-  options: {
-    ...CONFIRMATION_OPTIONS,
-    "data-dir": {
+  flags: [
+    DRY_RUN_FLAG,
+    YES_FLAG,
+    {
+      name: "data-dir",
       type: "string",
-      value: `./${DIRECTORY_DEFAULT}`,
+      placeholder: `./${DIRECTORY_DEFAULT}`,
       help: "The directory of cluster up, or the data directory of the member on this machine, which is otherwise found as for resize.",
     },
-    ...CONNECTION_OPTIONS,
-  },
+    ...CONNECTION_FLAGS,
+  ],
   epilog: "Exit codes: 0 the member was removed; 1 it was not; 2 invalid arguments.",
   run: remove,
 };
@@ -89,37 +99,42 @@ quorate cluster up, members have names instead of addresses, and new ones are st
 
 Exit codes: 0 the membership change is complete; 1 it is not, and the output says what was done; 2 invalid arguments.`;
 
-export const REPLACE_COMMAND: Subcommand = {
-  usage: `quorate cluster replace MEMBER [--with ADDRESS] [flags]
+export const REPLACE_COMMAND: Definition = {
+  description: `quorate cluster replace MEMBER [--with ADDRESS] [flags]
     Replace a member whose machine or disk is gone. MEMBER is its name, address or ID. The replacement joins as a learner; when
     it has caught up, MEMBER is removed and the replacement is promoted to a voter.`,
-  options: {
-    with: { type: "string", value: "ADDRESS", help: "The new machine. Default: the same one, with a new disk." },
-    ...RESIZE_OPTIONS,
-  },
+  flags: [
+    {
+      name: "with",
+      type: "string",
+      placeholder: "ADDRESS",
+      help: "The new machine. Default: the same one, with a new disk.",
+    },
+    ...RESIZE_FLAGS,
+  ],
   epilog: EPILOG,
   run: replace,
 };
 
-export const RESIZE_COMMAND: Subcommand = {
-  usage: `quorate cluster resize ADDRESS... [flags]
+export const RESIZE_COMMAND: Definition = {
+  description: `quorate cluster resize ADDRESS... [flags]
     Change the membership to exactly the named members, one safe step at a time. Members that are not named are removed.`,
-  options: RESIZE_OPTIONS,
+  flags: RESIZE_FLAGS,
   epilog: EPILOG,
   run: resize,
 };
 
-async function replace(values: OptionValues, names: readonly string[]): Promise<number> {
+async function replace(values: FlagValues, names: readonly string[]): Promise<number> {
   const [name] = names;
   if (name === undefined || names.length > 1) throw new UsageError("name one member; --with names its replacement");
-  if (values.with === "") throw new UsageError("--with has no value");
-  const locally = (view: LocalView): LocalChange => localReplaceChange(view, name, textOf(values, "with"));
+  if (values.given("with") === "") throw new UsageError("--with has no value");
+  const locally = (view: LocalView): LocalChange => localReplaceChange(view, name, values.optional("with"));
   let isUnknown = false;
   const exitCode = await run(values, locally, (report) => {
-    const change = replaceChange(memberStatesIn(report), name, textOf(values, "with"), corruptIdsIn(report));
+    const change = replaceChange(memberStatesIn(report), name, values.optional("with"), corruptIdsIn(report));
     const { steps, refusal } = planOf(memberStatesIn(report), change);
     isUnknown = steps.length === 0 && findMember(memberStatesIn(report), name) === undefined;
-    if (values.with === undefined && steps.length === 0 && refusal === null && change.toRemove.length === 0) {
+    if (!values.isSet("with") && steps.length === 0 && refusal === null && change.toRemove.length === 0) {
       printLine(
         `${name} answers and votes, so it stays. To give it a new disk, stop it first; --with moves it to another machine.`,
       );
@@ -133,13 +148,13 @@ async function replace(values: OptionValues, names: readonly string[]): Promise<
   return exitCode;
 }
 
-async function resize(values: OptionValues, names: readonly string[]): Promise<number> {
+async function resize(values: FlagValues, names: readonly string[]): Promise<number> {
   if (names.length === 0) throw new UsageError("name all members that the cluster should have");
   const locally = (view: LocalView): LocalChange => localResizeChange(view, names);
   return run(values, locally, (report) => resizeChange(memberStatesIn(report), names));
 }
 
-async function remove(values: OptionValues, names: readonly string[]): Promise<number> {
+async function remove(values: FlagValues, names: readonly string[]): Promise<number> {
   const [name] = names;
   if (name === undefined || names.length > 1) throw new UsageError("name one member");
   const locally = (view: LocalView): LocalChange => localRemoveChange(view, name);
@@ -149,18 +164,18 @@ async function remove(values: OptionValues, names: readonly string[]): Promise<n
 
 /** Rejects with {@link CommandError} if the given data directory belongs to another cluster than `report`. */
 export async function requireIntendedCluster(
-  values: OptionValues,
+  values: FlagValues,
   connection: ConnectionOptions,
   report: StatusReport,
 ): Promise<void> {
   // $ETCD_DATA_DIR may be set for the whole shell, so it does not count against endpoints that the user has named.
-  const directory = connection.areGiven ? textOf(values, "data-dir") : givenDirectory(values);
+  const directory = connection.areGiven ? values.optional("data-dir") : givenDirectory(values);
   const mismatch = await clusterMismatch(directory, report.clusterId);
   if (mismatch !== null) throw new CommandError(`${mismatch}; nothing was changed. ${NAME_ENDPOINTS}`);
 }
 
 async function run(
-  values: OptionValues,
+  values: FlagValues,
   localChangeOf: (view: LocalView) => LocalChange,
   changeOf: (report: StatusReport) => Change,
 ): Promise<number> {
@@ -170,8 +185,8 @@ async function run(
   // may be a leftover of an experiment, and the user may mean a production member on the same machine.
   const isLocal =
     isLocalClusterNamed(values) ||
-    (local !== null && (textOf(values, "data-dir") !== undefined || (await connect(local)) !== null));
-  if (isLocal) return changeLocalMembership({ wait: "1h", ...values }, localChangeOf);
+    (local !== null && (values.optional("data-dir") !== undefined || (await connect(local)) !== null));
+  if (isLocal) return changeLocalMembership(values.withDefaults(FlagValues.of({ wait: "1h" })), localChangeOf);
   const waitMs = lifetimeOf(values, "wait");
   const connection = await resolveConnection(values);
   const executor = new ChangeExecutor(connection);
@@ -232,7 +247,7 @@ function kubeadmRemarks({ toAdd }: Change): string[] {
 function joinByToken(
   { toAdd: comes, toRemove: goes }: Change,
   { members }: StatusReport,
-  values: OptionValues,
+  values: FlagValues,
   waitMs: number,
 ): JoinStrategy {
   const staying = members.filter(({ id }) => !goes.includes(id));

@@ -19,57 +19,55 @@ import {
   recordsOfCopy,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
-import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
+import type { Definition } from "../../command/command.ts";
+import { confirmPlan, DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, throwAsFailure, UsageError } from "../../command/errors.ts";
-import { type OptionTable, type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
+import type { Flag, FlagValues } from "../../command/flags.ts";
+import { printLine } from "../../command/output.ts";
 import {
-  CONNECTION_OPTIONS,
+  CONNECTION_FLAGS,
   type ConnectionOptions,
   givenDirectory,
   resolveConnection,
   STATUS_TIMEOUTS,
 } from "../../connection/connection-options.ts";
 import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "../../connection/endpoint-client.ts";
-import { HOST_MEMBER_OPTIONS } from "../../connection/member-on-this-host.ts";
-import { counted } from "../../history/output-format.ts";
-import {
-  IDENTITY_OPTIONS,
-  openRecoveryContext,
-  orSkip,
-  type RecoveryContext,
-} from "../../recovery/recovery-context.ts";
+import { DATA_DIR_FLAG } from "../../connection/member-on-this-host.ts";
+import { IDENTITY_FLAGS, openRecoveryContext, orSkip, type RecoveryContext } from "../../recovery/recovery-context.ts";
+import { counted } from "../../session/output-format.ts";
 import { ownMethod } from "../../session/own-methods.ts";
 import { collectStatus } from "../../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../../status/status-report.ts";
-import { printLine } from "../../command/output.ts";
-import { confirmPlan } from "../../command/confirmation.ts";
 
-const MERGE_OPTIONS: OptionTable = {
-  overwrite: { type: "boolean", help: "Use the copy's value in conflicts, and also put keys that have a lease." },
-  "create-missing": {
-    type: "boolean",
+const MERGE_FLAGS: readonly Flag[] = [
+  { name: "overwrite", type: "bool", help: "Use the copy's value in conflicts, and also put keys that have a lease." },
+  {
+    name: "create-missing",
+    type: "bool",
     help: "Also create the keys of which it is unknown whether the cluster has deleted them.",
   },
-  "after-revision": {
+  {
+    name: "after-revision",
     type: "string",
-    value: "N",
+    placeholder: "N",
     help: "The last revision that the copy and the cluster have in common, if the command cannot find it.",
   },
-  dismiss: { type: "boolean", help: "Apply nothing, discard the unmerged writes, and clear the finding." },
-  ...CONFIRMATION_OPTIONS,
-  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
-  "wal-dir": { type: "string", value: "DIR", help: "Where its WAL is, if it was started with --wal-dir." },
-  ...IDENTITY_OPTIONS,
-  ...CONNECTION_OPTIONS,
-};
+  { name: "dismiss", type: "bool", help: "Apply nothing, discard the unmerged writes, and clear the finding." },
+  DRY_RUN_FLAG,
+  YES_FLAG,
+  DATA_DIR_FLAG,
+  { name: "wal-dir", type: "string", placeholder: "DIR", help: "Where its WAL is, if it was started with --wal-dir." },
+  ...IDENTITY_FLAGS,
+  ...CONNECTION_FLAGS,
+];
 
-export const MERGE_COMMAND: Subcommand = {
-  usage: `quorate cluster merge [COPY] [flags]
+export const MERGE_COMMAND: Definition = {
+  description: `quorate cluster merge [COPY] [flags]
     List the acknowledged writes that the data directory here holds and the cluster lacks, ask, and apply them. That is the case after
     another member's VM or disk was reverted, and after a rescue or a restore that excluded this member. COPY names another
     data directory, one in aside/, or a snapshot. --endpoints names the cluster that gets the writes.
     Conflicts, keys with a lease, and differences of users and roles are listed and left. The command may be run again.`,
-  options: MERGE_OPTIONS,
+  flags: MERGE_FLAGS,
   epilog: "Exit codes: 0 nothing is left to merge; 1 something is, and it says what; 2 invalid arguments.",
   run,
 };
@@ -88,17 +86,17 @@ interface Target {
   readonly records: readonly UnmergedWrites[];
 }
 
-async function run(values: OptionValues, names: readonly string[]): Promise<number> {
+async function run(values: FlagValues, names: readonly string[]): Promise<number> {
   if (names.length > 1) throw new UsageError("name one data directory at most");
-  if (!/^[1-9]\d{0,15}$/.test(textOf(values, "after-revision") ?? "1"))
+  if (!/^[1-9]\d{0,15}$/.test(values.optional("after-revision") ?? "1"))
     throw new UsageError("--after-revision takes a revision");
-  const choice = ["overwrite", "create-missing", "after-revision"].find((name) => values[name]);
-  if (values.dismiss === true && (choice !== undefined || names.length > 0)) {
+  const choice = ["overwrite", "create-missing", "after-revision"].find((name) => values.optional(name) !== undefined);
+  if (values.isTrue("dismiss") && (choice !== undefined || names.length > 0)) {
     const given = choice === undefined ? "COPY; --data-dir names the directory of a diverged member" : `--${choice}`;
     throw new UsageError(`--dismiss gives up all unmerged writes, so it takes no ${given}`);
   }
   const target = await targetOf(await resolveConnection(values));
-  await (values.dismiss === true ? dismissAll(target, values) : merge(target, values, names[0])).catch(throwAsFailure);
+  await (values.isTrue("dismiss") ? dismissAll(target, values) : merge(target, values, names[0])).catch(throwAsFailure);
   return 0;
 }
 
@@ -147,7 +145,7 @@ function finishWithoutWork(target: Target, why: string): void {
   printLine("No member knows of unmerged writes.");
 }
 
-async function dismissAll(target: Target, values: OptionValues): Promise<void> {
+async function dismissAll(target: Target, values: FlagValues): Promise<void> {
   const directory = givenDirectory(values) ?? target.connection.kubeadm?.dataDirectory;
   const diverged = divergedDirectory(directory, process.cwd());
   if (diverged === null && target.records.length === 0) return finishWithoutWork(target, "no diverged member is here");
@@ -167,9 +165,9 @@ async function dismissAll(target: Target, values: OptionValues): Promise<void> {
   printLine("Done.");
 }
 
-async function merge(target: Target, values: OptionValues, path: string | undefined): Promise<void> {
+async function merge(target: Target, values: FlagValues, path: string | undefined): Promise<void> {
   // In this command the TLS flags are for the client port, so they must not be used as peer credentials.
-  const withoutTls = { ...values, cacert: undefined, cert: undefined, key: undefined };
+  const withoutTls = values.without("cacert", "cert", "key");
   const ignoresKubeadm = path !== undefined || target.connection.kubeadm === undefined;
   const context = await openRecoveryContext(withoutTls, { allowsObserver: true, ignoresKubeadm });
   try {
@@ -196,7 +194,7 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
       if (!exists(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
       if (takesPart) return finishWithoutWork(target, `the member in ${source} takes part in the cluster`);
     }
-    const copy = await recoveryTarget.read(path, textOf(values, "wal-dir")).catch((error: Error) => {
+    const copy = await recoveryTarget.read(path, values.optional("wal-dir")).catch((error: Error) => {
       throw new CommandError(`cannot read ${source}: ${error.message}`, { cause: error });
     });
     await mergeFrom(copy, context, target, values);
@@ -214,7 +212,7 @@ async function mergeFrom(
   copy: Copy,
   { recoveryTarget }: RecoveryContext,
   target: Target,
-  values: OptionValues,
+  values: FlagValues,
 ): Promise<void> {
   const clusterId = copy.roster === null ? null : idText(copy.roster.clusterId);
   const currentIds = target.report.members.map(({ id }) => id);
@@ -236,7 +234,7 @@ async function mergeFrom(
   const lead = `${record?.peerUrl} has later WAL entries than ${copy.path}`;
   const isSameCluster = clusterId === target.report.clusterId;
   const releases = isSameCluster && divergedDirectory(copy.path, process.cwd()) !== null;
-  const afterRevision = textOf(values, "after-revision");
+  const afterRevision = values.optional("after-revision");
   const { clientAt, mergeCopy } = await import("../../recovery/merge-lost-writes.ts");
   // One member serves all requests, so that a snapshot is at least as new as the preceding read.
   const { report, connection } = target;
@@ -250,8 +248,8 @@ async function mergeFrom(
     rescue: record?.cause === undefined || record.cause === "secondBootstrap" ? point?.rescue : undefined,
     isSameCluster,
     afterRevision: afterRevision === undefined ? undefined : Number(afterRevision),
-    overwrites: values.overwrite === true,
-    createsMissing: values["create-missing"] === true,
+    overwrites: values.isTrue("overwrite"),
+    createsMissing: values.isTrue("create-missing"),
     confirmPlan() {
       if (isPart) printLine(`${lead}. Merge that member's data directory instead, if it can be read.`);
       if (releases) printLine(`When nothing is left to merge, ${RELEASE}.`);

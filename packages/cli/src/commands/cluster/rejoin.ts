@@ -3,46 +3,48 @@
  * command only writes a request; the member's process performs the switch.
  */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { directoryWithCa, directoryWithData } from "@quorate/host/pki/local-ca";
 import type { CachedMemberList } from "@quorate/host/recovery/recovery-target";
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { idText } from "@quorate/membership";
-import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
+import type { Definition } from "../../command/command.ts";
+import { confirmPlan, DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, throwAsFailure, UsageError } from "../../command/errors.ts";
-import type { OptionTable, OptionValues, Subcommand } from "../../command/option-parser.ts";
-import { CONNECTION_OPTIONS, givenDirectory, resolveConnection } from "../../connection/connection-options.ts";
+import type { Flag, FlagValues } from "../../command/flags.ts";
+import { stepLines } from "../../command/lines.ts";
+import { printLine } from "../../command/output.ts";
+import { CONNECTION_FLAGS, givenDirectory, resolveConnection } from "../../connection/connection-options.ts";
 import { announce, kubeadmMemberToRecover } from "../../connection/kubeadm/kubeadm-member.ts";
-import { HOST_MEMBER_OPTIONS } from "../../connection/member-on-this-host.ts";
+import { DATA_DIR_FLAG } from "../../connection/member-on-this-host.ts";
 import { ownCommand } from "../../connection/suggested-commands.ts";
 import { ChangeExecutor, memberStatesIn } from "../../membership/change-executor.ts";
 import { replaceChange } from "../../membership/member-arguments.ts";
 import { untilServing } from "../../recovery/recovery-context.ts";
 import type { StatusReport } from "../../status/status-report.ts";
-import { printLine } from "../../command/output.ts";
-import { stepLines } from "../../command/lines.ts";
-import { confirmPlan } from "../../command/confirmation.ts";
-import { setTimeout as sleep } from "node:timers/promises";
 
-const REJOIN_OPTIONS: OptionTable = {
-  ...CONFIRMATION_OPTIONS,
-  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
-  ...CONNECTION_OPTIONS,
-  endpoints: {
+const REJOIN_FLAGS: readonly Flag[] = [
+  DRY_RUN_FLAG,
+  YES_FLAG,
+  DATA_DIR_FLAG,
+  ...CONNECTION_FLAGS,
+  {
+    name: "endpoints",
     type: "string",
-    value: "URLS",
+    placeholder: "URLS",
     help: "With etcd's flags: client URLs of the other cluster, separated by commas.",
   },
-};
+];
 
-export const REJOIN_COMMAND: Subcommand = {
-  usage: `quorate cluster rejoin TOKEN|PEER-URLS|--endpoints=URLS [flags]
+export const REJOIN_COMMAND: Definition = {
+  description: `quorate cluster rejoin TOKEN|PEER-URLS|--endpoints=URLS [flags]
     Resolve a split brain. The member on this machine, which has to be the only one of its cluster, quarantines its data and joins the other
     cluster. It may be running, and keeps its flags. The other cluster admits it in place of its old member by one of these:
 
       TOKEN        a join token, which "quorate cluster replace" prints on the other cluster
       PEER-URLS    the join secret that both have; with etcd's flags, a "quorate cluster replace" that waits there
       --endpoints  with etcd's flags: your credentials for the other cluster, with which this command replaces the member`,
-  options: REJOIN_OPTIONS,
+  flags: REJOIN_FLAGS,
   epilog:
     "Exit codes: 0 the member has left its cluster, or will at its next start; 1 it has not; 2 invalid arguments.",
   run,
@@ -56,8 +58,8 @@ const TAKEN_WITHIN_MS = 30_000;
 const DONE_WITHIN_MS = 300_000;
 const CAUGHT_UP_WITHIN_MS = 3_600_000;
 
-async function run(values: OptionValues, names: readonly string[]): Promise<number> {
-  if ((names.length === 0) === (values.endpoints === undefined))
+async function run(values: FlagValues, names: readonly string[]): Promise<number> {
+  if ((names.length === 0) === !values.isSet("endpoints"))
     throw new UsageError(
       'give a join token, peer URLs or --endpoints, as "cluster status" or "cluster replace" has printed',
     );
@@ -69,7 +71,7 @@ async function run(values: OptionValues, names: readonly string[]): Promise<numb
  * Makes this machine's member rejoin its original cluster. `text` is the join token or the peer URLs; null if
  * --endpoints is given.
  */
-async function rejoin(text: string | null, values: OptionValues): Promise<void> {
+async function rejoin(text: string | null, values: FlagValues): Promise<void> {
   const request = text === null ? { peerUrls: [] } : requestIn(text);
   // Imported lazily: this module loads much of the server, and shell completion imports this file.
   const { readCachedMemberList, switchOutcomeIn } = await import("@quorate/host/recovery/recovery-target");
@@ -108,7 +110,7 @@ async function replaceAndSwitch(
   directory: string,
   own: CachedMemberList,
   steps: readonly string[],
-  values: OptionValues,
+  values: FlagValues,
 ): Promise<void> {
   const executor = new ChangeExecutor(await resolveConnection(values));
   const report = await executor.fetchStatus();

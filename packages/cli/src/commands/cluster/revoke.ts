@@ -1,32 +1,32 @@
 /** `quorate cluster revoke`: parses the flags. revocation.ts does the work. */
-import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
+
+import type { Definition } from "../../command/command.ts";
+import { DRY_RUN_FLAG } from "../../command/confirmation.ts";
 import { UsageError } from "../../command/errors.ts";
-import type { OptionTable, OptionValues, Subcommand } from "../../command/option-parser.ts";
-import { CONNECTION_OPTIONS } from "../../connection/connection-options.ts";
-import { HOST_MEMBER_OPTIONS } from "../../connection/member-on-this-host.ts";
+import type { Flag, FlagValues } from "../../command/flags.ts";
+import { connectionFlagsWithHelp } from "../../connection/connection-options.ts";
+import { DATA_DIR_FLAG } from "../../connection/member-on-this-host.ts";
 
 const KINDS: readonly string[] = ["client", "observer", "member", "token"];
 
-const REVOKE_OPTIONS: OptionTable = {
-  kind: {
+const REVOKE_FLAGS: readonly Flag[] = [
+  {
+    name: "kind",
     type: "string",
-    value: "KIND",
+    placeholder: "KIND",
     help: "What NAME is: client, observer, member or token. A client's name or an observer's address then need not be on record.",
     choices: KINDS,
   },
-  "dry-run": CONFIRMATION_OPTIONS["dry-run"]!,
-  yes: { type: "boolean", short: "y", help: "Do not ask before revoking the certificate that this command uses." },
-  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
-  ...CONNECTION_OPTIONS,
-  endpoints: {
-    ...CONNECTION_OPTIONS.endpoints!,
-    value: "URLS",
-    help: "Voters to connect to, separated by commas. Default: $ETCDCTL_ENDPOINTS, or the member on this machine.",
-  },
-};
+  DRY_RUN_FLAG,
+  { name: "yes", type: "bool", short: "y", help: "Do not ask before revoking the certificate that this command uses." },
+  DATA_DIR_FLAG,
+  ...connectionFlagsWithHelp(
+    "Voters to connect to, separated by commas. Default: $ETCDCTL_ENDPOINTS, or the member on this machine.",
+  ),
+];
 
-export const REVOKE_COMMAND: Subcommand = {
-  usage: `quorate cluster revoke NAME [flags]
+export const REVOKE_COMMAND: Definition = {
+  description: `quorate cluster revoke NAME [flags]
     Revoke a credential of the built-in CA on all members and observers, and close its connections. This cannot be undone. NAME is:
 
       a client's name             all certificates issued for that name so far; "cluster client NAME" issues a valid one again
@@ -37,18 +37,18 @@ export const REVOKE_COMMAND: Subcommand = {
       an ID or a serial number    as "cluster certificates" lists it
 
     Run it on the machine of a voter, or anywhere with a --client-file, which must be root's if authentication is enabled.`,
-  options: REVOKE_OPTIONS,
+  flags: REVOKE_FLAGS,
   epilog:
     "Exit codes: 0 it is revoked; 1 it is not, or some member or observer cannot enforce it; 2 invalid arguments, or an unreadable file.",
   run,
 };
 
-async function run(values: OptionValues, names: readonly string[]): Promise<number> {
+async function run(values: FlagValues, names: readonly string[]): Promise<number> {
   if (names.length !== 1) throw new UsageError("give one name, file, address, ID or join token");
   // An empty value probably comes from an unset shell variable, and the default might be another cluster.
-  const empty = ["data-dir", "client-file", "endpoints"].find((each) => values[each] === "");
+  const empty = ["data-dir", "client-file", "endpoints"].find((each) => values.given(each) === "");
   if (empty !== undefined) throw new UsageError(`--${empty} has no value`);
-  const kind = values.kind as string | undefined;
+  const kind = values.given("kind");
   if (kind !== undefined && !KINDS.includes(kind))
     throw new UsageError(`--kind must be client, observer, member or token, not ${JSON.stringify(kind)}`);
   // Imported lazily: these modules load much of the server, and shell completion imports this file.

@@ -10,6 +10,7 @@
  * the members that were already restarted. Running `cluster roll` again starts from the beginning.
  */
 import { spawn } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
 import {
   type FindingKind,
   hasMajority,
@@ -19,11 +20,14 @@ import {
   quorumText,
   witnessFindings,
 } from "@quorate/health";
-import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
+import type { Definition } from "../../command/command.ts";
+import { confirmPlan, DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
-import { type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
+import { FlagValues } from "../../command/flags.ts";
+import { stepLines } from "../../command/lines.ts";
+import { printLine } from "../../command/output.ts";
 import {
-  CONNECTION_OPTIONS,
+  CONNECTION_FLAGS,
   type ConnectionOptions,
   resolveConnection,
   STATUS_TIMEOUTS,
@@ -34,34 +38,33 @@ import { memberStatesIn } from "../../membership/change-executor.ts";
 import { hostOf } from "../../membership/member-arguments.ts";
 import { type CollectedStatus, collectStatus, diagnoseStatus, statusOf } from "../../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../../status/status-report.ts";
-import { lifetimeOf } from "./invite.ts";
-import { printLine } from "../../command/output.ts";
-import { stepLines } from "../../command/lines.ts";
-import { confirmPlan } from "../../command/confirmation.ts";
-import { setTimeout as sleep } from "node:timers/promises";
+import { lifetimeOf } from "../../time/lifetime.ts";
 
-export const ROLL_COMMAND: Subcommand = {
-  usage: `quorate cluster roll --run 'ssh {host} systemctl restart quorate' [flags]
+export const ROLL_COMMAND: Definition = {
+  description: `quorate cluster roll --run 'ssh {host} systemctl restart quorate' [flags]
     Rolling restart or rolling upgrade: restart all members one at a time, the leader last. Each restart waits until the others are healthy.`,
-  options: {
-    run: {
+  flags: [
+    {
+      name: "run",
       type: "string",
-      value: "COMMAND",
+      placeholder: "COMMAND",
       help: "The shell command that restarts one member and then exits. {host}, {name} and {id} are replaced by the member's values.",
     },
-    undo: {
+    {
+      name: "undo",
       type: "string",
-      value: "COMMAND",
+      placeholder: "COMMAND",
       help: "The shell command that rolls back --run for one member. It is run if a member does not come back.",
     },
-    wait: { type: "string", value: "5m", help: "How long a member may take to come back." },
-    ...CONFIRMATION_OPTIONS,
-    "no-snapshot": { type: "boolean", help: "Do not save a snapshot first." },
-    ...CONNECTION_OPTIONS,
-  },
+    { name: "wait", type: "string", placeholder: "5m", help: "How long a member may take to come back." },
+    DRY_RUN_FLAG,
+    YES_FLAG,
+    { name: "no-snapshot", type: "bool", help: "Do not save a snapshot first." },
+    ...CONNECTION_FLAGS,
+  ],
   epilog:
     "Exit codes: 0 all members were restarted and are healthy; 1 the cluster is not healthy, and no further member was touched; 2 invalid arguments.",
-  operands: "nowhere",
+  operandPlace: "nowhere",
   run,
 };
 
@@ -100,18 +103,18 @@ export const BLOCKING_FINDINGS: readonly FindingKind[] = [
   "witness-rejects",
 ];
 
-async function run(values: OptionValues): Promise<number> {
-  const template = textOf(values, "run");
+async function run(values: FlagValues): Promise<number> {
+  const template = values.optional("run");
   if (template === undefined)
     throw new UsageError("--run says how to restart a member: 'ssh {host} systemctl restart quorate'");
-  const waitMs = lifetimeOf({ wait: "5m", ...values }, "wait");
+  const waitMs = lifetimeOf(values.withDefaults(FlagValues.of({ wait: "5m" })), "wait");
   const given = await resolveConnection(values);
   const seen = await fetchStatus(given);
   const { report } = seen;
   const problems = problemsOf(seen, report?.members ?? [], BLOCKING_FINDINGS);
   if (report === null || problems.length > 0)
     throw failureWith("nothing was restarted, because the cluster is not healthy", problems);
-  const snapshot = values["no-snapshot"] === true ? null : snapshotName(new Date());
+  const snapshot = values.isTrue("no-snapshot") ? null : snapshotName(new Date());
   printLine(planLines(report, template, snapshot));
   if (!(await confirmPlan(values))) return 0;
   if (snapshot !== null && (await saveSnapshot(snapshot, given, seen, values)) !== 0) {
@@ -132,7 +135,7 @@ async function run(values: OptionValues): Promise<number> {
   const touched: MemberStatus[] = [];
   const failure = await roll(rolledIn(report), template, rolling, touched);
   if (failure === null) return 0;
-  const undo = textOf(values, "undo");
+  const undo = values.optional("undo");
   if (undo === undefined || touched.length === 0) throw failure;
   printLine(["", ...failure.lines, "Rolling back."]);
   throw (
@@ -344,18 +347,18 @@ function saveSnapshot(
   file: string,
   { addresses }: ConnectionOptions,
   { unreachable: silent }: CollectedStatus,
-  values: OptionValues,
+  values: FlagValues,
 ): Promise<number | string> {
   const address = addresses.find((each) => silent.every(({ endpoint }) => endpoint !== addressText(each)));
   const endpoint = `${address!.isTls ? "https" : "http"}://${addressText(address!)}`;
   const given = ["client-file", "cacert", "cert", "key", "user", "password"].filter(
-    (name) => textOf(values, name) !== undefined,
+    (name) => values.optional(name) !== undefined,
   );
   const environment = { ...process.env };
   // `quorate ctl` rejects a flag whose environment variable is also set.
   for (const name of ["endpoints", ...given]) delete environment[`ETCDCTL_${name.toUpperCase()}`];
-  const flags = given.map((name) => `--${name}=${textOf(values, name)}`);
-  if (values["insecure-skip-tls-verify"] === true) flags.push("--insecure-skip-tls-verify");
+  const flags = given.map((name) => `--${name}=${values.optional(name)}`);
+  if (values.isTrue("insecure-skip-tls-verify")) flags.push("--insecure-skip-tls-verify");
   const own = [process.argv[1]!, "ctl", `--endpoints=${endpoint}`, ...flags, "snapshot", "save", file];
   return exitCodeOf(process.execPath, own, environment);
 }

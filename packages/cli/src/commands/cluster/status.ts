@@ -17,10 +17,12 @@ import {
 import { divergedDirectory } from "@quorate/host/pki/local-ca";
 import { waitNoticeAt } from "@quorate/host/system/wait-notice";
 import { lineWidth } from "@quorate/platform/terminal-text";
+import type { Definition } from "../../command/command.ts";
 import { UsageError } from "../../command/errors.ts";
-import { type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
+import { FlagValues } from "../../command/flags.ts";
+import { printWarning, writeOut } from "../../command/output.ts";
 import {
-  CONNECTION_OPTIONS,
+  CONNECTION_FLAGS,
   givenDirectory,
   resolveConnection,
   STATUS_TIMEOUTS,
@@ -28,7 +30,7 @@ import {
 } from "../../connection/connection-options.ts";
 import { type Address, addressText, parseAddress } from "../../connection/endpoint-client.ts";
 import { withKubeadmAdvice } from "../../connection/kubeadm/kubeadm-advice.ts";
-import { clusterMismatch, HOST_MEMBER_OPTIONS, NAME_ENDPOINTS } from "../../connection/member-on-this-host.ts";
+import { clusterMismatch, DATA_DIR_FLAG, NAME_ENDPOINTS } from "../../connection/member-on-this-host.ts";
 import { type CommandFormatter, commandFormatterFor } from "../../connection/suggested-commands.ts";
 import { trustedCaFindings } from "../../status/ca-validity-check.ts";
 import { outdatedFileFindings, unlistedVoters, usesEndpointsOfClientFile } from "../../status/client-file-endpoints.ts";
@@ -41,41 +43,48 @@ import { roleOf } from "../../status/status-tables.ts";
 import { type Screen, statusScreen, statusText } from "../../status/status-text.ts";
 import { findingsAtPeerPorts } from "../../status/status-via-peer-port.ts";
 import { type RenderedStatus, watchStatus } from "../../status/watch-mode.ts";
-import { printWarning } from "../../command/output.ts";
-import { writeOut } from "../../command/output.ts";
 
-export const STATUS_COMMAND: Subcommand = {
-  usage: `quorate cluster status [flags]
+export const STATUS_COMMAND: Definition = {
+  description: `quorate cluster status [flags]
     Show every member of a running cluster, Quorate's or etcd's, diagnose problems, and print the commands that fix them:
     members that are down or lagging, slow disks, certificates that expire within 30 days, clock skew, network latency,
     alarms, a full database, memory, file descriptors, heavy-hitter clients, backups, observers, the witness.
     QUOTA USED is how close a member is to rejecting writes. RECLAIMABLE is the space that a defragmentation would free.
     A terminal gets the columns that fit, and a pipe gets all: quorate cluster status | cat`,
-  options: {
-    ...CONNECTION_OPTIONS,
-    "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
-    "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
-    security: {
-      type: "boolean",
+  flags: [
+    ...CONNECTION_FLAGS,
+    DATA_DIR_FLAG,
+    {
+      name: "write-out",
+      type: "string",
+      short: "w",
+      placeholder: "table",
+      help: "table or json.",
+      choices: ["table", "json"],
+    },
+    {
+      name: "security",
+      type: "bool",
       help: "Also list each member's insecure settings, with their remedies. With authentication on, this needs the role root. The exit code does not depend on them.",
     },
-    watch: {
-      type: "boolean",
+    {
+      name: "watch",
+      type: "bool",
       help: "Refresh every two seconds, until Ctrl-C. Without a terminal, print each change of the findings.",
     },
-  },
+  ],
   epilog: `Each member has two seconds to respond. A slow login at a running member gets 15 more.
 
 Exit codes: 0 healthy; 1 degraded: the cluster works but something is wrong; 2 nothing can be written (DOWN), that
 could not be checked (Unknown), or invalid arguments.`,
-  operands: "nowhere",
+  operandPlace: "nowhere",
   run,
 };
 
 const EXIT_CODES: Readonly<Record<Health, number>> = { healthy: 0, degraded: 1, unknown: 2, down: 2 };
 
-async function run(values: OptionValues): Promise<number> {
-  const format = textOf(values, "write-out") ?? "table";
+async function run(values: FlagValues): Promise<number> {
+  const format = values.optional("write-out") ?? "table";
   if (format !== "table" && format !== "json") {
     throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);
   }
@@ -84,7 +93,7 @@ async function run(values: OptionValues): Promise<number> {
   // Beside named endpoints, a data directory supplies only certificates. A diverged member's names the other members.
   const given = areGiven ? undefined : givenDirectory(values);
   let uncheckedDirectory = given === undefined || divergedDirectory(given, process.cwd()) !== null ? undefined : given;
-  const isWatching = values.watch === true;
+  const isWatching = values.isTrue("watch");
   const isFromFile = usesEndpointsOfClientFile(values);
   const unlisted = isFromFile ? unlistedVoters(values, connection) : [];
   let others: readonly Address[] = unlisted ?? [];
@@ -102,7 +111,7 @@ async function run(values: OptionValues): Promise<number> {
     if (report !== null) {
       const mismatch = await clusterMismatch(uncheckedDirectory, report.clusterId);
       if (mismatch !== null) {
-        if (values["data-dir"] !== undefined) throw new UsageError(`${mismatch}. ${NAME_ENDPOINTS}`);
+        if (values.isSet("data-dir")) throw new UsageError(`${mismatch}. ${NAME_ENDPOINTS}`);
         // $ETCD_DATA_DIR may be set for the whole shell, so it must not change the report or the exit code.
         printWarning(`quorate cluster status: $ETCD_DATA_DIR is set, and ${mismatch}. ${NAME_ENDPOINTS}`);
       }
@@ -115,7 +124,10 @@ async function run(values: OptionValues): Promise<number> {
     if (report !== null) others = othersOf(report, addresses);
     const areDown = addresses.every((each) => seen.unreachable.some(({ endpoint }) => endpoint === addressText(each)));
     const endpoints = others.map((each) => `${each.isTls ? "https" : "http"}://${addressText(each)}`).join();
-    const formatter = commandFormatterFor(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
+    const formatter = commandFormatterFor(
+      areDown && endpoints !== "" ? values.with(FlagValues.of({ endpoints })) : values,
+      local,
+    );
     const atPeerPorts = report === null ? await findingsAtPeerPorts(values, connection) : [];
     const found = diagnoseStatus({ ...seen, mayLackVoters: unlisted === null && others.length === 0 }, Date.now(), [
       ...(await waitFindings(seen)),
@@ -126,7 +138,7 @@ async function run(values: OptionValues): Promise<number> {
     const diagnosis = kubeadm ? withKubeadmAdvice(found) : withRestarts(found, await restartableMembers(report));
     const { health, findings } = diagnosis;
     const observerIds = report && observersOf(report).map(({ id }) => id);
-    const security = values.security !== true ? undefined : report === null ? [] : securityChecksOf(report);
+    const security = !values.isTrue("security") ? undefined : report === null ? [] : securityChecksOf(report);
     const fingerprint = [
       report && leaderOf(report)?.id,
       observerIds?.sort() ?? [],

@@ -8,8 +8,10 @@ import { limitDebugger } from "@quorate/host/system/process-hardening";
 import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
 import { flagAmong, PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
 import { type LogFields, silentLog } from "@quorate/platform";
+import type { Definition } from "../../command/command.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
-import { type OptionValues, type Subcommand, textOf, wholeNumber } from "../../command/option-parser.ts";
+import type { FlagValues } from "../../command/flags.ts";
+import { printWarning } from "../../command/output.ts";
 import { localMemberList } from "../../connection/cached-members.ts";
 import {
   type ClusterConfig,
@@ -32,72 +34,82 @@ import {
 } from "../../connection/suggested-commands.ts";
 import { ClusterSupervisor } from "../../local-cluster/cluster-supervisor.ts";
 import { withObservers } from "../../local-cluster/member-slots.ts";
-import { printWarning } from "../../command/output.ts";
+import { serveFlags } from "../serve-flags.ts";
 
-export const UP_COMMAND: Subcommand = {
-  usage: `quorate cluster up [flags] [-- serve flags]
+export const UP_COMMAND: Definition = {
+  description: `quorate cluster up [flags] [-- serve flags]
     Run a cluster on this machine, all members under this one command, until Ctrl-C. The data stays; the same command
     brings the same cluster back. To restart a single member that has exited: quorate cluster start
     While it runs, quorate cluster add, remove and replace change its members.`,
-  options: {
-    members: {
+  flags: [
+    {
+      name: "members",
       type: "string",
-      value: String(MEMBERS_DEFAULT),
+      placeholder: String(MEMBERS_DEFAULT),
       help: `How many members, 1 to ${MEMBERS_MAX}. An odd number: a fourth member makes three no safer.`,
     },
-    observers: {
+    {
+      name: "observers",
       type: "string",
-      value: "0",
+      placeholder: "0",
       help: `How many observers, 0 to ${OBSERVERS_MAX}. Their number is kept, and may be changed at any start.`,
     },
-    "base-port": {
+    {
+      name: "base-port",
       type: "string",
-      value: "PORT",
+      placeholder: "PORT",
       help:
         "The members take pairs of ports (clients, peers) from here on: PORT and PORT+1, PORT+2 and PORT+3, ...; 0 takes any " +
         "free ones. Without it they are those of etcd's examples: 2379 and 2380, 22379 and 22380, 32379 and 32380, ...",
     },
-    "data-dir": {
+    {
+      name: "data-dir",
       type: "string",
-      value: `./${DIRECTORY_DEFAULT}`,
+      placeholder: `./${DIRECTORY_DEFAULT}`,
       help: "The cluster's directory, with a data directory for each member.",
     },
-    restart: {
-      type: "boolean",
+    {
+      name: "restart",
+      type: "bool",
       help: "Restart a member that exits or is killed. Without this flag the exit is reported, and the other members keep running.",
     },
-    verbose: {
-      type: "boolean",
+    {
+      name: "verbose",
+      type: "bool",
       help: "Show the members' log output unfiltered, not only warnings and elections.",
     },
-    server: {
+    {
+      name: "server",
       type: "string",
-      value: "PROGRAM",
+      placeholder: "PROGRAM",
       help:
         "Run PROGRAM, which understands etcd's flags, as the members; to see what etcd does. Members of another program " +
         "survive if this command is killed with SIGKILL.",
     },
-  },
+  ],
   epilog: `  What follows -- goes to every member: quorate cluster up -- --heartbeat-interval=50 --election-timeout=500
 
 Exit codes: 0 stopped by SIGINT, SIGTERM or SIGHUP, and every running member shut down gracefully; 1 a start that failed, a
 member that had to be killed, or no member left; 2 invalid arguments.`,
-  operands: "after-dashes",
+  operandPlace: "after-dashes",
+  get flagsAfterDashes() {
+    return serveFlags(RESERVED_FLAGS);
+  },
   run,
 };
 
 /** Resolves with the exit code when all members have exited. Throws {@link UsageError}. */
-async function run(values: OptionValues, serveFlags: readonly string[]): Promise<number> {
+async function run(values: FlagValues, serveFlags: readonly string[]): Promise<number> {
   limitDebugger({ ...silentLog, warn: logDebuggerWarning, error: logDebuggerWarning });
   rejectReservedFlags(serveFlags);
-  const memberCount = wholeNumber(values, "members", 1, MEMBERS_MAX);
-  const basePort = wholeNumber(values, "base-port", 0, 65536 - 2 * (memberCount ?? MEMBERS_DEFAULT));
-  const server = textOf(values, "server");
-  const observerCount = wholeNumber(values, "observers", 0, OBSERVERS_MAX);
+  const memberCount = values.wholeNumber("members", 1, MEMBERS_MAX);
+  const basePort = values.wholeNumber("base-port", 0, 65536 - 2 * (memberCount ?? MEMBERS_DEFAULT));
+  const server = values.optional("server");
+  const observerCount = values.wholeNumber("observers", 0, OBSERVERS_MAX);
   if (server !== undefined && (observerCount ?? 0) > 0) {
     throw new UsageError("--observers follow members of Quorate, so they cannot go with --server");
   }
-  const problem = newDirectoryProblem("data-dir", textOf(values, "data-dir") ?? "");
+  const problem = newDirectoryProblem("data-dir", values.optional("data-dir") ?? "");
   if (problem !== null) throw new UsageError(problem);
   const directory = directoryOf(values);
   const config = await loadOrCreateConfig(directory, { memberCount, observerCount, basePort });
@@ -106,8 +118,8 @@ async function run(values: OptionValues, serveFlags: readonly string[]): Promise
     config,
     directory,
     serveFlags,
-    restarts: values.restart === true,
-    isVerbose: values.verbose === true,
+    restarts: values.isTrue("restart"),
+    isVerbose: values.isTrue("verbose"),
   };
   return new ClusterSupervisor(server === undefined ? own : [server], options).run();
 }
@@ -195,7 +207,7 @@ async function rejectPortsInUse(config: ClusterConfig, why: string): Promise<voi
 }
 
 /** The flags of `quorate serve` that the user cannot pass after `--`. */
-export const RESERVED_FLAGS: readonly string[] = [...PER_MEMBER_FLAGS, ...TLS_FLAGS];
+const RESERVED_FLAGS: readonly string[] = [...PER_MEMBER_FLAGS, ...TLS_FLAGS];
 
 /**
  * Throws {@link UsageError} for flags that must differ between members, or that would have no effect in a local

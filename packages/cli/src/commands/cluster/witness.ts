@@ -3,20 +3,21 @@ import { WitnessRemoveRequest, WitnessResponse, WitnessSetRequest } from "@quora
 import { diagnose, leaderOf } from "@quorate/health";
 import { readDestination } from "@quorate/host/backups";
 import { exists } from "@quorate/host/system/file-lookup";
+import type { Definition } from "../../command/command.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
-import type { OptionValues, Subcommand } from "../../command/option-parser.ts";
-import { CONNECTION_OPTIONS, resolveConnection } from "../../connection/connection-options.ts";
+import type { FlagValues } from "../../command/flags.ts";
+import { printLine } from "../../command/output.ts";
+import { CONNECTION_FLAGS, resolveConnection } from "../../connection/connection-options.ts";
 import type { Endpoint } from "../../connection/endpoint-client.ts";
-import { HOST_MEMBER_OPTIONS } from "../../connection/member-on-this-host.ts";
+import { DATA_DIR_FLAG } from "../../connection/member-on-this-host.ts";
 import { ownCommand } from "../../connection/suggested-commands.ts";
 import { ChangeExecutor } from "../../membership/change-executor.ts";
 import { ownMethod } from "../../session/own-methods.ts";
 import type { StatusReport } from "../../status/status-report.ts";
 import { requireIntendedCluster } from "./membership.ts";
-import { printLine } from "../../command/output.ts";
 
-export const WITNESS_COMMAND: Subcommand = {
-  usage: `quorate cluster witness DIRECTORY|s3://BUCKET/PREFIX [flags]
+export const WITNESS_COMMAND: Definition = {
+  description: `quorate cluster witness DIRECTORY|s3://BUCKET/PREFIX [flags]
     Give a cluster of 2 or 4 voting members a witness: one small record on shared storage, which votes as a tiebreaker.
     The storage must not depend on a member's machine. Every voter must be up, and must have the directory mounted at this
     path, or have the AWS_* variables for the bucket in its own environment. The voters test the storage first.
@@ -24,11 +25,11 @@ export const WITNESS_COMMAND: Subcommand = {
 
   quorate cluster witness --remove [flags]
     Remove the witness, unless that would cost the quorum.`,
-  options: {
-    remove: { type: "boolean", help: "Remove the witness, and delete its record." },
-    "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
-    ...CONNECTION_OPTIONS,
-  },
+  flags: [
+    { name: "remove", type: "bool", help: "Remove the witness, and delete its record." },
+    DATA_DIR_FLAG,
+    ...CONNECTION_FLAGS,
+  ],
   epilog:
     "Exit codes: 0 the cluster is as requested; 1 the change was rejected or not confirmed, and can be repeated; 2 invalid arguments.",
   run,
@@ -47,8 +48,8 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/cannot use the storage: .*AWS_/, "a member reads the AWS_* variables from its own environment, at its start"],
 ];
 
-async function run(values: OptionValues, names: readonly string[]): Promise<number> {
-  if (names.length !== (values.remove === true ? 0 : 1)) {
+async function run(values: FlagValues, names: readonly string[]): Promise<number> {
+  if (names.length !== (values.isTrue("remove") ? 0 : 1)) {
     throw new UsageError(
       `name one shared directory or s3://BUCKET/PREFIX, or give --remove; "${ownCommand()} cluster status" shows the witness`,
     );

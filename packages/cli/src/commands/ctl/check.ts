@@ -4,13 +4,14 @@ import type { Readable } from "node:stream";
 import { methods, readEndpoints } from "@quorate/client/cluster";
 import { TlsDialer } from "@quorate/client/machine";
 import { CommandError, EXIT } from "../../command/errors.ts";
-import { type Flag, flag } from "../../command/flags.ts";
+import type { Flag } from "../../command/flags.ts";
+import { flag } from "../../command/flags.ts";
 import { quoted } from "../../command/go-formatting.ts";
 import { ProgressBar } from "../../command/progress-bar.ts";
 import { tlsOf } from "../../session/connection-options.ts";
+import { AlreadyReportedError, endpointsOf, withEndpoint } from "../../session/each-endpoint.ts";
 import type { Session } from "../../session/session.ts";
 import { type CtlCommand, type CtlGroup, failureOf } from "../../session/session-command.ts";
-import { AlreadyReportedError, endpointsOf, withEndpoint } from "./endpoint.ts";
 import { CountLimiter, Load, loadOf, type Measurements, RateLimiter, shareOf } from "./load-generator.ts";
 
 /** Flags that compact or defragment the store after a check has deleted its keys. */

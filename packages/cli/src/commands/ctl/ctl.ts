@@ -2,16 +2,18 @@
  * `quorate ctl`: the commands of `etcdctl`, implemented on Quorate's client. This file is the entry point of a separate
  * bundle (build/build.js).
  */
+
 import { VERSIONS } from "@quorate/membership/versions";
-import { runCommand } from "../../command/command-tree.ts";
-import { handleCompletionRequest, withSubcommands } from "../../command/completion.ts";
+import type { CommandGroup, Listed } from "../../command/command.ts";
 import { completion } from "../../command/completion-scripts.ts";
-import { EXIT } from "../../command/errors.ts";
-import { type Flag, flagUsages } from "../../command/flags.ts";
+import type { Flag } from "../../command/flags.ts";
+import { flagUsages } from "../../command/go-dialect.ts";
 import { exactArguments } from "../../command/input-parsing.ts";
+import { runProgram } from "../../command/run.ts";
+import type { Guess } from "../../command/suggestions.ts";
 import { terminal } from "../../command/terminal.ts";
+import { ctlDialect } from "../../session/ctl-dialect.ts";
 import { ETCDCTL_FLAGS, GLOBAL_FLAGS } from "../../session/global-flags.ts";
-import { ctlFormatter } from "../../session/help-and-errors.ts";
 import { type CommandIo, outputOf } from "../../session/session.ts";
 import { type CtlCommand, type CtlGroup, inSession } from "../../session/session-command.ts";
 import { auth, role, user } from "./auth.ts";
@@ -48,50 +50,45 @@ const SECTIONS: readonly { readonly title: string; readonly commands: readonly (
   { title: "Utility commands", commands: [CHECK, makeMirror, version] },
 ];
 
-/**
- * Runs a `ctl` command, and resolves with the exit code that etcdctl would return. `path` is the command prefix that
- * the user typed.
- */
-export function ctl(args: readonly string[], path: string, io: CommandIo): Promise<number> {
-  const globalFlags = path === "etcdctl" ? ETCDCTL_FLAGS : GLOBAL_FLAGS;
+interface CtlOptions {
+  /** The words that the user has typed before the arguments, such as "quorate ctl". */
+  readonly path: string;
+  /** The commands outside `ctl` that a hint may suggest. */
+  readonly guesses?: readonly Guess[];
+  /** For completing the first word of `quorate`: its own commands, and those of `ctl` that work there. */
+  readonly topLevel?: { readonly rows: readonly Listed[]; readonly shortCommands: readonly string[] };
+  /** Overrides parts of the process's terminal. */
+  readonly io?: Partial<CommandIo>;
+}
+
+/** Runs a `ctl` command, and resolves with the exit code that etcdctl would return. `args` are the last of the process. */
+export function startCtl(args: readonly string[], { path, guesses, topLevel, io: more }: CtlOptions): Promise<number> {
+  // When invoked as etcdctl, the output matches etcdctl's exactly, even in a terminal.
+  const isEtcdctl = path === "etcdctl";
+  const io: CommandIo = Object.assign(terminal({ isExact: isEtcdctl }), more);
+  const globalFlags = isEtcdctl ? ETCDCTL_FLAGS : GLOBAL_FLAGS;
+
   const sections = SECTIONS.map(({ title, commands }) => ({
     title,
     commands: commands.map((each) => inSession(each, io)),
   }));
   sections.at(-1)!.commands.push(completion(path), inSession(options(globalFlags), io));
-  const root = {
-    name: "ctl",
-    summary: "A simple command line client for etcd3.",
-    commands: sections.flatMap(({ commands }) => commands),
-  };
-  const output = outputOf(io);
-  const forShell = { ...output, stdout: (text: string) => output.stdout(text.replaceAll("quorate ctl", path)) };
-  const asked = path === "quorate" ? withSubcommands(root) : root;
-  if (handleCompletionRequest(asked, globalFlags, args, forShell)) return Promise.resolve(EXIT.ok);
-  const formatter = ctlFormatter(sections, path, globalFlags, io.showsHints);
-  return runCommand({ root, path, globalFlags, formatter }, args, output);
+  const all = sections.flatMap(({ commands }) => commands);
+  const commands = topLevel === undefined ? all : atTopLevel(all, topLevel);
+  const root = { name: "ctl", summary: "A simple command line client for etcd3.", commands };
+
+  const dialect = ctlDialect({ program: path, globalFlags, showsHints: io.showsHints, sections, guesses });
+  const { stdout, stderr } = outputOf(io);
+  // The texts of the commands are written with "quorate ctl".
+  const output = { stdout: (text: string) => stdout(text.replaceAll("quorate ctl", path)), stderr };
+  return runProgram({ root, path, globalFlags, dialect }, exactArguments(args), output);
 }
 
-/**
- * Runs a `ctl` command on the process's terminal, and resolves with the exit code. `args` must be the last arguments of
- * the process, and `path` is the words before them.
- */
-export function startCtl(
-  args: readonly string[],
-  path: string,
-  more: Pick<
-    CommandIo,
-    | "certificatesFor"
-    | "compactedAdvice"
-    | "localClusterFlags"
-    | "memberAtLoopback"
-    | "memory"
-    | "rangeOfSnapshot"
-    | "printYaml"
-  > = {},
-): Promise<number> {
-  // When invoked as etcdctl, the output matches etcdctl's exactly, even in a terminal.
-  return ctl(exactArguments(args), path, Object.assign(terminal({ isExact: path === "etcdctl" }), more));
+function atTopLevel(
+  ofCtl: CommandGroup["commands"],
+  { rows, shortCommands }: NonNullable<CtlOptions["topLevel"]>,
+): CommandGroup["commands"] {
+  return [...rows.map((row) => ({ ...row, run() {} })), ...ofCtl.filter(({ name }) => shortCommands.includes(name))];
 }
 
 function options(globalFlags: readonly Flag[]): CtlCommand {

@@ -1,19 +1,18 @@
-/** `quorate ctl endpoint`, and helpers for other commands that call each endpoint separately. */
+/** `quorate ctl endpoint` */
 
 import { AlarmAction, AlarmType } from "@quorate/api";
 import type { AlarmResponse, HashKVResponse, Init, ResponseHeader, StatusResponse } from "@quorate/api/messages";
-import { AccessError, StoreError, UnavailableError } from "@quorate/client";
-import { type Cluster, InvalidEndpoint, type Method, methods } from "@quorate/client/cluster";
+import { AccessError, StoreError } from "@quorate/client";
+import { type Cluster, type Method, methods } from "@quorate/client/cluster";
 import { formatDuration } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
 import { CommandError } from "../../command/errors.ts";
-import { type Flag, flag } from "../../command/flags.ts";
+import { flag } from "../../command/flags.ts";
 import { messageJson, quoted, RawJson, valueJson } from "../../command/go-formatting.ts";
 import { fieldLines } from "../../command/result-printer.ts";
+import { AlreadyReportedError, CLUSTER_FLAG, endpointsOf, withEndpoint } from "../../session/each-endpoint.ts";
 import type { Session } from "../../session/session.ts";
-import { type CtlGroup, explained, failureOf } from "../../session/session-command.ts";
-
-export const CLUSTER_FLAG: Flag = flag("cluster", "bool", "use all endpoints from the cluster member list");
+import { type CtlGroup, failureOf } from "../../session/session-command.ts";
 
 export const endpoint: CtlGroup = {
   name: "endpoint",
@@ -204,43 +203,3 @@ const STATUS_LAYOUT: Layout<StatusResponse> = {
     DowngradeEnabled: status.downgradeInfo?.enabled ?? false,
   }),
 };
-
-/** A failure whose reasons the command has already printed, so its message is empty. */
-export class AlreadyReportedError extends CommandError {
-  constructor(failures: readonly Error[] = []) {
-    super("", { cause: new AggregateError(failures) });
-  }
-}
-
-/**
- * Returns the endpoints as given in --endpoints or, if {@link CLUSTER_FLAG} is set, the client URLs that the members
- * advertise.
- */
-export async function endpointsOf(session: Session, hasClusterFlag = true): Promise<readonly string[]> {
-  await session.connect();
-  if (!hasClusterFlag || !session.values.isTrue("cluster")) {
-    return session.values
-      .text("endpoints")
-      .split(",")
-      .map((endpoint) => endpoint.trim());
-  }
-  const { members } = await session
-    .call(methods.memberList, { linearizable: true })
-    .catch(explained((text) => `failed to fetch endpoints from etcd cluster member list: ${text}`));
-  return members.flatMap(({ clientURLs }) => clientURLs);
-}
-
-/** Runs `call` on a dedicated connection to one endpoint. Rejects with UnavailableError if the address is invalid. */
-export async function withEndpoint<Response>(
-  session: Session,
-  endpoint: string,
-  call: (member: Cluster) => Promise<Response>,
-): Promise<Response> {
-  const member = await session.connectTo(endpoint).catch((error: unknown) => {
-    const { cause } = error as Error;
-    throw cause instanceof InvalidEndpoint
-      ? new UnavailableError(cause.message, { code: "UNAVAILABLE", endpoint, cause })
-      : error;
-  });
-  return call(member).finally(() => member.close());
-}

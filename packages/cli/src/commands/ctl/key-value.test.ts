@@ -4,7 +4,8 @@ import { test } from "node:test";
 import { isOneWriteLease } from "@quorate/api";
 import { UnknownOutcomeError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
-import { FlagValues, readFlags } from "../../command/flags.ts";
+import { FlagValues } from "../../command/flags.ts";
+import { readFlags } from "../../command/parser.ts";
 import { GLOBAL_FLAGS } from "../../session/global-flags.ts";
 import type { Session } from "../../session/session.ts";
 import type { CtlCommand } from "../../session/session-command.ts";
@@ -18,7 +19,7 @@ async function remarks(
 ): Promise<string> {
   const said: string[] = [];
   const session = {
-    values: new FlagValues(command.flags!, new Map(given.map((name) => [name, "true"]))),
+    values: new FlagValues(command.flags!, new Map(given.map((name) => [name, ["true"]]))),
     io: { stdin: Readable.from([Buffer.from("typed")]) },
     call: async () => ({ kvs: [], count: 0 }),
     print: () => {},

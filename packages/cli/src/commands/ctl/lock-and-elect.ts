@@ -5,12 +5,19 @@ import { storeOn } from "@quorate/client/on-cluster";
 import { type Election, election, lock as takeLock } from "@quorate/client/recipes";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
-import { canceled, firstOf, releaseHold, SESSION_TTL_SECONDS, ttlOf, WaitNotifier } from "../../session/lock-helpers.ts";
+import { stopSignal } from "../../command/signals.ts";
+import {
+  canceled,
+  firstOf,
+  releaseHold,
+  SESSION_TTL_SECONDS,
+  ttlOf,
+  WaitNotifier,
+} from "../../session/lock-helpers.ts";
 import type { Session } from "../../session/session.ts";
 import type { CtlCommand } from "../../session/session-command.ts";
 import { runToCompletion } from "./child-process.ts";
 import { getResult } from "./key-value.ts";
-import { stopSignal } from "../../command/signals.ts";
 
 export const lock: CtlCommand = {
   name: "lock",

@@ -6,9 +6,9 @@ import { formatDuration } from "@quorate/platform";
 import { type CommandError, UsageError } from "../../command/errors.ts";
 import { parseUint64 } from "../../command/go-formatting.ts";
 import { fieldLines, messageResult } from "../../command/result-printer.ts";
+import { AlreadyReportedError, CLUSTER_FLAG, endpointsOf, withEndpoint } from "../../session/each-endpoint.ts";
 import type { Session } from "../../session/session.ts";
 import { type CtlCommand, type CtlGroup, failureOf, onlyOperand } from "../../session/session-command.ts";
-import { AlreadyReportedError, CLUSTER_FLAG, endpointsOf, withEndpoint } from "./endpoint.ts";
 
 export const alarm: CtlGroup = {
   name: "alarm",

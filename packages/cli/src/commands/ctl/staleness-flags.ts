@@ -2,7 +2,8 @@
 import { type Bound, parseMaxAge, parseMinRevision } from "@quorate/api";
 import { methods } from "@quorate/client/cluster";
 import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
-import { type Flag, type FlagValues, flag } from "../../command/flags.ts";
+import type { Flag } from "../../command/flags.ts";
+import { type FlagValues, flag } from "../../command/flags.ts";
 import type { Session } from "../../session/session.ts";
 
 /** Reads --consistency. Throws CommandError. */

@@ -12,13 +12,14 @@ import {
   TxnResponse,
 } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
-import { type Command, runCommand } from "../../command/command-tree.ts";
+import type { Command, Dialect } from "../../command/command.ts";
 import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { type FlagValues, flag } from "../../command/flags.ts";
 import { messageJson, parseInt64, quoted, RawJson, saturated, valueJson } from "../../command/go-formatting.ts";
 import { latin1Bytes, linesOf, quotedStart, readable, type Word, wordsOf } from "../../command/input-parsing.ts";
 import type { Result } from "../../command/result-printer.ts";
-import { ctlFormatter } from "../../session/help-and-errors.ts";
+import { runProgram } from "../../command/run.ts";
+import { ctlDialect } from "../../session/ctl-dialect.ts";
 import type { CtlCommand } from "../../session/session-command.ts";
 import {
   del,
@@ -122,7 +123,7 @@ async function requestOf(line: string, err: (text: string) => void): Promise<Ini
     return { name, operands, summary, flags, run };
   });
   const root = { name: "", summary: "", commands };
-  const code = await runCommand({ root, path: "", globalFlags: [], formatter: FORMATTER }, words, {
+  const code = await runProgram({ root, path: "", dialect: REQUEST_DIALECT }, words, {
     stdout: err,
     stderr: err,
   });
@@ -148,17 +149,21 @@ function inTransaction(command: CtlCommand): CtlCommand {
   return { ...command, flags: command.flags!.filter((each) => !STANDALONE_FLAGS.includes(each)) };
 }
 
-const PLAIN = ctlFormatter([], "", [], false);
+const PLAIN = ctlDialect({ program: "", globalFlags: [], showsHints: false });
 /**
- * The help formatter for request lines. If a line has invalid flags, it prints the command's usage but no error
+ * The dialect of request lines. If a line has invalid flags, it prints the command's usage but no error
  * message, because the error is reported once, for the whole line.
  */
-const FORMATTER: typeof PLAIN = {
+const REQUEST_DIALECT: Dialect = {
   ...PLAIN,
   // Drop the last line, which mentions the `options` command: it does not exist inside a transaction.
   commandHelp: (...command) => PLAIN.commandHelp(...command).replace(/Use " options".*\n$/, ""),
-  usageError: (_, help) => PLAIN.usageError("", help).replace("Error: \n", ""),
-  unknownCommand: () => "",
+  failure(error, place) {
+    const { text, code } = PLAIN.failure(error, place);
+    const isOfSyntax = error instanceof UsageError && error.isOfSyntax;
+    return { text: isOfSyntax ? text.replace(`Error: ${error.message}\n`, "") : text, code };
+  },
+  unknownCommand: () => ({ text: "", code: EXIT.error }),
 };
 
 /** The operators of a compare line such as `mod("key") > "0"`. */

@@ -6,7 +6,7 @@ import { EventType, watchedKeyOf } from "@quorate/api";
 import { Event, type Init, ResponseHeader, type WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
 import type { StoreError } from "@quorate/client";
 import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
-import { type FlagValues, flag, readFlags } from "../../command/flags.ts";
+import { type FlagValues, flag } from "../../command/flags.ts";
 import { messageJson, quoted, RawJson, saturated, valueJson } from "../../command/go-formatting.ts";
 import {
   bytesOf,
@@ -17,6 +17,7 @@ import {
   type Word,
   wordsOf,
 } from "../../command/input-parsing.ts";
+import { readFlags } from "../../command/parser.ts";
 import type { Result } from "../../command/result-printer.ts";
 import type { Session } from "../../session/session.ts";
 import { type CtlCommand, exitCodeOf, textOf } from "../../session/session-command.ts";

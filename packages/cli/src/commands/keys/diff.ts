@@ -18,6 +18,10 @@ import {
 import { changesOf, type RevisionRange } from "../../history/change-stream.ts";
 import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row, type Version } from "../../history/external-sort.ts";
 import type { HistoryReader } from "../../history/history-reader.ts";
+import { type PastRequest, type VisitPast, visitPast } from "../../history/past-revisions.ts";
+import { boundariesOf, PERIOD_FLAGS, periodOf, periodText } from "../../history/time-range.ts";
+import { type YamlWriter, yamlWriterOf } from "../../history/yaml-output.ts";
+import { ENCRYPTION_FLAG } from "../../object-decoding/object-flags.ts";
 import {
   batchesOf,
   bytesJson,
@@ -27,11 +31,7 @@ import {
   type Output,
   STAMP_HEADINGS,
   stampJson,
-} from "../../history/output-format.ts";
-import { type PastRequest, type VisitPast, visitPast } from "../../history/past-revisions.ts";
-import { boundariesOf, PERIOD_FLAGS, periodOf, periodText } from "../../history/time-range.ts";
-import { type YamlWriter, yamlWriterOf } from "../../history/yaml-output.ts";
-import { ENCRYPTION_FLAG } from "../../object-decoding/object-flags.ts";
+} from "../../session/output-format.ts";
 import type { Session } from "../../session/session.ts";
 import { type CtlCommand, onlyOperand } from "../../session/session-command.ts";
 

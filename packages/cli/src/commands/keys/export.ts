@@ -16,11 +16,12 @@ import { type PastState, typedMoment } from "../../desired-state/state-request.t
 import { SOURCE_FLAGS } from "../../history/backup-selection.ts";
 import type { Version } from "../../history/external-sort.ts";
 import { withHistoryReader } from "../../history/history-reader.ts";
-import { counted, displayText, type Output } from "../../history/output-format.ts";
+import { counted, displayText, type Output } from "../../session/output-format.ts";
 import type { CtlCommand } from "../../session/session-command.ts";
 
 export const exportCommand: CtlCommand = {
   name: "export",
+  carriesKeyFile: true,
   writesYaml: true,
   operands: "<prefix>",
   summary: "Prints the keys under a prefix as YAML, JSON or .env",

@@ -20,6 +20,8 @@ import { noticeCaveats, SOURCE_FLAGS, withReaderToShow } from "../../history/bac
 import { changesOf } from "../../history/change-stream.ts";
 import { ExternalSorter, type Version } from "../../history/external-sort.ts";
 import type { HistoryBounds, HistoryReader } from "../../history/history-reader.ts";
+import { yamlWriterOf } from "../../history/yaml-output.ts";
+import { ENCRYPTION_FLAG } from "../../object-decoding/object-flags.ts";
 import {
   batchesOf,
   bytesJson,
@@ -29,9 +31,7 @@ import {
   STAMP_HEADINGS,
   stampJson,
   valuePreview,
-} from "../../history/output-format.ts";
-import { yamlWriterOf } from "../../history/yaml-output.ts";
-import { ENCRYPTION_FLAG } from "../../object-decoding/object-flags.ts";
+} from "../../session/output-format.ts";
 import type { Session } from "../../session/session.ts";
 import { type CtlCommand, onlyOperand } from "../../session/session-command.ts";
 

@@ -10,7 +10,7 @@ import type { Plan } from "../../desired-state/plan.ts";
 import { placeText, prefixAndPathOf } from "../../desired-state/prefix-operand.ts";
 import { checkPlanFlags, PLAN_FLAGS, reconcile } from "../../desired-state/reconcile.ts";
 import { withHistoryReader } from "../../history/history-reader.ts";
-import { counted, Output } from "../../history/output-format.ts";
+import { counted, Output } from "../../session/output-format.ts";
 import type { Session } from "../../session/session.ts";
 import type { CtlCommand } from "../../session/session-command.ts";
 
@@ -18,6 +18,8 @@ const USAGE = "import takes a prefix and a file, as in: quorate import app/ app.
 
 export const importCommand: CtlCommand = {
   name: "import",
+  carriesKeyFile: true,
+  outputPolicy: "outlive-reader",
   operands: "<prefix> [file]",
   summary: "Loads a YAML, JSON or .env file under a prefix",
   description: `Makes the keys under a prefix match a file, or else standard input. It shows a diff, asks, and writes only what

@@ -6,10 +6,10 @@ import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { bytesOf, rangeOfPrefix } from "../../command/input-parsing.ts";
 import { HistoryReader } from "../../history/history-reader.ts";
-import { displayText, Output } from "../../history/output-format.ts";
 import { longFormat, shortFormat } from "../../ls/formats.ts";
 import { type Entry, levelOf, SLASH } from "../../ls/level.ts";
 import { explainDenial, isDenied, nullIfDenied } from "../../ls/permissions.ts";
+import { displayText, Output } from "../../session/output-format.ts";
 import type { Session } from "../../session/session.ts";
 import type { CtlCommand } from "../../session/session-command.ts";
 

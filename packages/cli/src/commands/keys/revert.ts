@@ -14,6 +14,7 @@ import type { CtlCommand } from "../../session/session-command.ts";
 
 export const revert: CtlCommand = {
   name: "revert",
+  outputPolicy: "outlive-reader",
   operands: "<prefix> --to <time>",
   summary: "Takes a prefix back to a past moment",
   description: `Takes the keys under a prefix back to a past moment: changed and deleted keys get their old values, and

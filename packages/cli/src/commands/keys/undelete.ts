@@ -4,7 +4,7 @@
  */
 import { CompactedError } from "@quorate/client";
 import { latin1Text } from "@quorate/platform/bytes";
-import { CONFIRMATION_FLAGS } from "../../command/confirmation.ts";
+import { CONFIRMATION_FLAGS, confirmPlan } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { type FlagValues, flag } from "../../command/flags.ts";
 import { rangeOfPrefix } from "../../command/input-parsing.ts";
@@ -40,15 +40,15 @@ import { writeChanges } from "../../desired-state/writer.ts";
 import { noticeUnusedSource, SOURCE_FLAGS } from "../../history/backup-selection.ts";
 import { type HistoryReader, retryIfCompacted, withHistoryReader } from "../../history/history-reader.ts";
 import { LaterDeletions } from "../../history/later-deletions.ts";
-import { counted, displayText, type Output } from "../../history/output-format.ts";
 import { boundariesOf, PERIOD_FLAGS } from "../../history/time-range.ts";
 import { KUBECTL_FLAGS, refuseWithoutKubectl } from "../../object-decoding/object-flags.ts";
+import { counted, displayText, type Output } from "../../session/output-format.ts";
 import type { Session } from "../../session/session.ts";
 import type { CtlCommand } from "../../session/session-command.ts";
-import { confirmPlan } from "../../command/confirmation.ts";
 
 export const undelete: CtlCommand = {
   name: "undelete",
+  outputPolicy: "outlive-reader",
   writesYaml: true,
   operands: "<prefix> --since <time>",
   summary: "Shows who deleted keys and when, and puts them back",

@@ -6,13 +6,17 @@
  * If a run is interrupted after the delete, `space free --history` completes it.
  */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from "@quorate/api";
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
+import { confirmPlan } from "../../command/confirmation.ts";
 import { CommandError } from "../../command/errors.ts";
-import { counted } from "../../history/output-format.ts";
+import { stepLines } from "../../command/lines.ts";
+import { withEndpoint } from "../../session/each-endpoint.ts";
+import { counted } from "../../session/output-format.ts";
 import type { Session } from "../../session/session.ts";
 import { explained } from "../../session/session-command.ts";
 import { type PolledVoter, untilCompacted, type WaitResult } from "../../space/compaction-wait.ts";
@@ -27,10 +31,6 @@ import {
 } from "../../space/member-usage.ts";
 import { isCompactionBlocked, RESUME_HINT, rejectionAdvice } from "../../space/rejection-advice.ts";
 import { nameText, reportText, tableText, voterJson, voterText } from "../../space/usage-report.ts";
-import { withEndpoint } from "../ctl/endpoint.ts";
-import { stepLines } from "../../command/lines.ts";
-import { confirmPlan } from "../../command/confirmation.ts";
-import { setTimeout as sleep } from "node:timers/promises";
 
 const POLL_MS = 100;
 /**

@@ -16,11 +16,12 @@ import {
   snapshotStatus as statusOf,
 } from "@quorate/host/offline-tools";
 import { sizeText } from "@quorate/platform/formats";
-import { type Command, TERMINAL } from "../../command/command-tree.ts";
+import type { Command } from "../../command/command.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
-import { type Flag, type FlagValues, flag } from "../../command/flags.ts";
+import type { Flag } from "../../command/flags.ts";
+import { type FlagValues, flag } from "../../command/flags.ts";
+import { writeErr, writeOut } from "../../command/output.ts";
 import { Printer, rowResult } from "../../command/result-printer.ts";
-import { writeOut } from "../../command/output.ts";
 
 /** Creates a data directory from a snapshot of Quorate or etcd. */
 export const snapshotRestore: Command = {

@@ -3,21 +3,13 @@
  * module.
  */
 import { VERSIONS } from "@quorate/host/offline-tools";
-import {
-  type Command,
-  type CommandGroup,
-  commandList,
-  HELP_COMMAND,
-  type HelpFormatter,
-  helpFlagOf,
-  type Output,
-  runCommand,
-  TERMINAL,
-} from "../../command/command-tree.ts";
-import { handleCompletionRequest } from "../../command/completion.ts";
+import type { Command, CommandGroup, Dialect, Program } from "../../command/command.ts";
+import { HELP_COMMAND } from "../../command/command.ts";
 import { completion } from "../../command/completion-scripts.ts";
-import { EXIT } from "../../command/errors.ts";
-import { type Flag, flag, flagUsages, WRITE_OUT } from "../../command/flags.ts";
+import type { Flag } from "../../command/flags.ts";
+import { flag, helpFlagOf, WRITE_OUT } from "../../command/flags.ts";
+import { commandList, flagUsages, goDialect } from "../../command/go-dialect.ts";
+import { writeOut } from "../../command/output.ts";
 import {
   defrag,
   exportEtcdCommand,
@@ -28,7 +20,6 @@ import {
   snapshotStatus,
 } from "./offline-commands.ts";
 import { dump, verify } from "./verify-and-dump.ts";
-import { writeOut } from "../../command/output.ts";
 
 const PATH = "quorate utl";
 
@@ -64,17 +55,8 @@ const ROOT: CommandGroup = {
   ],
 };
 
-/**
- * Runs a `utl` command, and resolves with the exit code that etcdutl would return. Help pages and errors go to
- * `output`.
- */
-export function utl(args: readonly string[], output: Output = TERMINAL): Promise<number> {
-  if (handleCompletionRequest(ROOT, GLOBAL_FLAGS, args, output)) return Promise.resolve(EXIT.ok);
-  return runCommand({ root: ROOT, path: PATH, globalFlags: GLOBAL_FLAGS, formatter: UTL_FORMATTER }, args, output);
-}
-
 /** Formats the help pages and usage errors of `quorate utl` like etcdutl. */
-export const UTL_FORMATTER: HelpFormatter = {
+export const UTL_DIALECT: Dialect = goDialect({
   commandHelp(command, path, globalFlags) {
     const operands = command.operands === undefined ? "" : ` ${command.operands}`;
     const flags = command.hidesFlags === true ? "" : " [flags]";
@@ -91,13 +73,13 @@ export const UTL_FORMATTER: HelpFormatter = {
     return `Usage:\n  ${path} [command]\n\nAvailable Commands:\n${listed}\n${flags}\n${more}`;
   },
 
-  usage: (page) => page,
-
   // etcdutl prints the error twice, before and after the help page.
-  usageError: (message, help) => `Error: ${message}\n${help}\nError: ${message}\n`,
+  syntaxError: (message, help) => `Error: ${message}\n${help}\nError: ${message}\n`,
 
   unknownCommand(word, _root, path) {
     const text = `Error: unknown command ${JSON.stringify(word)} for ${JSON.stringify(path)}\n`;
     return `${text}Run '${path} --help' for usage.\n${text}`;
   },
-};
+});
+
+export const UTL: Program = { root: ROOT, path: PATH, globalFlags: GLOBAL_FLAGS, dialect: UTL_DIALECT };

@@ -2,9 +2,10 @@
 
 import { type DumpRow, InspectedDirectory } from "@quorate/host/offline-tools";
 import { quoted } from "@quorate/platform";
-import type { Command } from "../../command/command-tree.ts";
+import type { Command } from "../../command/command.ts";
 import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
-import { type Flag, type FlagValues, flag } from "../../command/flags.ts";
+import type { Flag } from "../../command/flags.ts";
+import { type FlagValues, flag } from "../../command/flags.ts";
 import { terminal } from "../../command/terminal.ts";
 import { corruptionText, lossLines, revisionsText } from "../../recovery/salvage-report.ts";
 import { timeoutOf } from "./offline-commands.ts";

@@ -6,7 +6,7 @@ import { checkMemory } from "@quorate/host/system/memory-check";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { printable } from "@quorate/platform/terminal-text";
 import { losslessText, quoted } from "../command/go-formatting.ts";
-import type { CommandIo } from "../session/session.ts";
+import type { CommandIo } from "./session.ts";
 
 /**
  * Formats a key or value as a single token: unchanged, or quoted and escaped if it contains spaces, control characters

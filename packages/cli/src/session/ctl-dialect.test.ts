@@ -5,8 +5,8 @@ import { RpcError, StatusCode } from "@quorate/rpc";
 import { CommandError, EXIT, flagError } from "../command/errors.ts";
 import { Printer } from "../command/result-printer.ts";
 import { withFlagNames } from "./connection-options.ts";
+import { hintFor } from "./ctl-dialect.ts";
 import { GLOBAL_FLAGS } from "./global-flags.ts";
-import { hintFor } from "./help-and-errors.ts";
 
 function adviceFor(error: Error): string {
   return hintFor(error, "quorate ctl get", GLOBAL_FLAGS);

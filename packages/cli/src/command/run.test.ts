@@ -1,10 +1,11 @@
 /** Tests that command lookup, usage errors and help pages match etcdutl's. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { UTL_FORMATTER } from "../commands/utl/utl.ts";
-import { type Command, type CommandGroup, runCommand } from "./command-tree.ts";
+import { UTL_DIALECT } from "../commands/utl/utl.ts";
+import type { Command, CommandGroup } from "./command.ts";
 import { CommandError } from "./errors.ts";
 import type { Flag } from "./flags.ts";
+import { runProgram } from "./run.ts";
 
 const GLOBAL: readonly Flag[] = [{ name: "write-out", short: "w", type: "string", default: "simple", help: "how" }];
 
@@ -47,11 +48,7 @@ async function run(...args: string[]): Promise<{ code: number; out: string; erro
       error += text;
     },
   };
-  const code = await runCommand(
-    { root: ROOT, path: "q utl", globalFlags: GLOBAL, formatter: UTL_FORMATTER },
-    args,
-    output,
-  );
+  const code = await runProgram({ root: ROOT, path: "q utl", globalFlags: GLOBAL, dialect: UTL_DIALECT }, args, output);
   return { code, out, error, calls: [...calls] };
 }
 
@@ -85,7 +82,7 @@ test("an internal bug is not reported as a user error", async () => {
   const broken: CommandGroup = { ...ROOT, commands: [command("bad", bug)] };
   const output = { stdout: () => {}, stderr: () => {} };
   await assert.rejects(
-    runCommand({ root: broken, path: "q utl", globalFlags: GLOBAL, formatter: UTL_FORMATTER }, ["bad"], output),
+    runProgram({ root: broken, path: "q utl", globalFlags: GLOBAL, dialect: UTL_DIALECT }, ["bad"], output),
     TypeError,
   );
 });

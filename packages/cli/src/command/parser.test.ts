@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { UsageError } from "./errors.ts";
-import { type Flag, flagConsumedByNpmError, flagUsages, readFlags } from "./flags.ts";
+import type { Flag } from "./flags.ts";
+import { flagUsages } from "./go-dialect.ts";
+import { flagConsumedByNpmError } from "./npm-flags.ts";
+import { readFlags } from "./parser.ts";
 
 const FLAGS: readonly Flag[] = [
   { name: "data-dir", type: "string", default: "", help: "where" },

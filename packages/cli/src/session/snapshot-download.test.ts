@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { invalidTargetReason, SnapshotChecksum, SnapshotFile } from "./snapshot.ts";
+import { invalidTargetReason, SnapshotChecksum, SnapshotFile } from "./snapshot-download.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "snapshot-file-"));
 after(() => rmSync(directory, { recursive: true }));

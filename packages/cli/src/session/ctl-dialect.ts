@@ -1,5 +1,5 @@
 /**
- * Formats the help pages, usage errors and error hints of `quorate ctl`, using etcdctl's wording.
+ * The dialect of `quorate ctl`: help pages, usage errors and hints in etcdctl's wording.
  *
  * In a terminal, an error is followed by a hint on what to do. Scripts get etcdctl's error text. If that text hides the
  * cause, as "context deadline exceeded" does, an extra line states the cause.
@@ -7,17 +7,13 @@
 
 import type { ErrorKind } from "@quorate/api";
 import { isUnfit } from "@quorate/client/cluster";
-import {
-  type Command,
-  type CommandGroup,
-  commandList,
-  HELP_COMMAND,
-  type HelpFormatter,
-  helpFlagOf,
-} from "../command/command-tree.ts";
+import type { Command, CommandGroup, Dialect } from "../command/command.ts";
+import { HELP_COMMAND } from "../command/command.ts";
 import { CommandError, EXIT, UsageError } from "../command/errors.ts";
-import { type Flag, flagUsages } from "../command/flags.ts";
-import { isSimilar, suggestionFor } from "../commands/typo-suggestions.ts";
+import type { Flag } from "../command/flags.ts";
+import { helpFlagOf } from "../command/flags.ts";
+import { commandList, flagUsages, goDialect } from "../command/go-dialect.ts";
+import { closestCommand, type Guess, isSimilar } from "../command/suggestions.ts";
 import { withFlagNames } from "./connection-options.ts";
 import { DEADLINE_EXCEEDED, errorKindOf } from "./session-command.ts";
 
@@ -29,16 +25,25 @@ export interface Section {
 
 const ADDED = "\nFlags that etcdctl does not have:\n";
 
-/**
- * Creates the formatter. If `showsHints`, errors are followed by hints on how to fix them, and not only by their
- * causes.
- */
-export function ctlFormatter(
-  sections: readonly Section[],
-  program: string,
-  globalFlags: readonly Flag[],
-  showsHints: boolean,
-): HelpFormatter {
+interface CtlDialectOptions {
+  /** The words that invoke `ctl`, such as "etcdctl". */
+  readonly program: string;
+  readonly globalFlags: readonly Flag[];
+  /** If true, errors are followed by hints on how to fix them, and not only by their causes. */
+  readonly showsHints: boolean;
+  /** The list on the first help page. Default: none. */
+  readonly sections?: readonly Section[];
+  /** The commands outside `ctl` that a hint may suggest. Default: none. */
+  readonly guesses?: readonly Guess[] | undefined;
+}
+
+export function ctlDialect({
+  program,
+  globalFlags,
+  showsHints,
+  sections = [],
+  guesses = [],
+}: CtlDialectOptions): Dialect {
   const closing = `Use "${program} options" for a list of global command-line options (applies to all commands).\n`;
   const own = (flags: readonly Flag[]): readonly Flag[] => flags.filter((flag) => !globalFlags.includes(flag));
   const inherited = (flags: readonly Flag[]): string => {
@@ -57,7 +62,7 @@ export function ctlFormatter(
    */
   const usage = (page: string): string => page.slice(page.indexOf("Usage:\n")).split(ADDED)[0]!.replace(closing, "");
 
-  return {
+  return goDialect({
     commandHelp(command, path, flags) {
       const operands = command.operands === undefined ? "" : ` ${command.operands}`;
       const more = command.hidesFlags === true ? "" : " [flags]";
@@ -86,18 +91,18 @@ export function ctlFormatter(
 
     usage,
 
-    usageError: (message, help) => `Error: ${message}\n${usage(help)}\n`,
+    syntaxError: (message, help) => `Error: ${message}\n${usage(help)}\n`,
 
-    hint: (error, path, flags) => (showsHints ? hintFor(error, path, flags) : causeOf(error as Error)),
+    hint: (error, { path, flags }) => (showsHints ? hintFor(error, path, flags) : causeOf(error)),
 
     unknownCommand(word, root, path) {
       const meant = root.commands.map(({ name }) => name).filter((name) => isSimilar(word, name));
       const hint = meant.length === 0 ? "" : `\nDid you mean this?\n${meant.map((name) => `\t${name}\n`).join("")}\n`;
-      const other = showsHints && meant.length === 0 ? suggestionFor(word) : null;
+      const other = showsHints && meant.length === 0 ? closestCommand(word, guesses) : null;
       const more = other === null ? "" : `did you mean "${other}"?\n`;
       return `Error: unknown command ${JSON.stringify(word)} for ${JSON.stringify(path)}\n${hint}Run '${path} --help' for usage.\n${more}`;
     },
-  };
+  });
 }
 
 /** Hints for server errors, whose messages say what is wrong but not how to fix it. */

@@ -10,7 +10,7 @@ const PROGRAM = `
   import { statSync } from "node:fs";
   import { SnapshotResponse } from ${JSON.stringify(import.meta.resolve("@quorate/api/messages"))};
   import { onMemoryCheck } from ${JSON.stringify(import.meta.resolve("@quorate/host/system/memory-check"))};
-  import { saveSnapshot } from ${JSON.stringify(import.meta.resolve("./snapshot.ts"))};
+  import { saveSnapshot } from ${JSON.stringify(import.meta.resolve("./snapshot-download.ts"))};
 
   const chunk = SnapshotResponse.encode({ blob: Buffer.alloc(512) });
   const cluster = {

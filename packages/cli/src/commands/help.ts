@@ -1,0 +1,16 @@
+/** `quorate help` */
+import type { Listed } from "../command/command.ts";
+import { writeOut } from "../command/output.ts";
+
+export function printUsage(listed: readonly Listed[], shortCommands: readonly Pick<Listed, "name">[]): number {
+  const lines = listed.map(({ name, summary }) => `  quorate ${name.padEnd(17)} ${summary}\n`);
+  writeOut(`Quorate is a strongly consistent, replicated key-value store that speaks the API of etcd.
+
+${lines.join("")}
+These work without the word ctl:
+  ${shortCommands.map(({ name }) => name).join(", ")}
+
+Each command has more details under --help. Start with:  quorate serve
+`);
+  return 0;
+}
