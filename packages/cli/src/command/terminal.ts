@@ -1,14 +1,12 @@
 /** Connects commands to the process's environment variables, stdin, stdout and stderr. */
 import { fchmodSync, fstatSync, readSync, writeSync } from "node:fs";
-import { isatty } from "node:tty";
-import { sleepBriefly } from "./output.ts";
 import type { Readable } from "node:stream";
+import { isatty } from "node:tty";
 import type { MemoryWatch } from "../memory/memory-watch.ts";
-import type { Screen } from "./progress-bar.ts";
 import { CommandError } from "./errors.ts";
 import { escaped, losslessText } from "./go-formatting.ts";
-import { writeOut } from "./output.ts";
-import { writeErr } from "./output.ts";
+import { sleepBriefly, writeErr, writeOut } from "./output.ts";
+import type { Screen } from "./progress-bar.ts";
 
 /** A command's environment variables, input and output. Tests and the playground supply their own. */
 export interface Terminal {

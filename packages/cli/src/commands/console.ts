@@ -11,7 +11,7 @@ import { stopSignal } from "../command/signals.ts";
 import {
   addressOf,
   clientFileOf,
-  connectionFlagsWithHelp,
+  connectionFlagsWith,
   LOGIN_FLAGS,
   resolveConnection,
   setting,
@@ -24,7 +24,7 @@ const ENDPOINTS_HELP =
   "The members to connect to, separated by commas. Default: those of the client file, or $ETCDCTL_ENDPOINTS.";
 
 const FLAGS: readonly Flag[] = [
-  ...connectionFlagsWithHelp(ENDPOINTS_HELP).filter((flag) => !LOGIN_FLAGS.includes(flag)),
+  ...connectionFlagsWith({ help: ENDPOINTS_HELP }).filter((flag) => !LOGIN_FLAGS.includes(flag)),
   {
     name: "port",
     type: "string",

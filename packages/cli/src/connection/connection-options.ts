@@ -85,9 +85,9 @@ export const CONNECTION_FLAGS: readonly Flag[] = [
   ...LOGIN_FLAGS,
 ];
 
-/** Returns {@link CONNECTION_FLAGS} with another help text for --endpoints. */
-export function connectionFlagsWithHelp(endpointsHelp: string): Flag[] {
-  return CONNECTION_FLAGS.map((flag) => (flag === ENDPOINTS_FLAG ? { ...flag, help: endpointsHelp } : flag));
+/** Returns {@link CONNECTION_FLAGS} with another description of --endpoints. */
+export function connectionFlagsWith(endpoints: Pick<Flag, "placeholder" | "help">): Flag[] {
+  return CONNECTION_FLAGS.map((flag) => (flag === ENDPOINTS_FLAG ? { ...flag, ...endpoints } : flag));
 }
 
 export interface ConnectionOptions {

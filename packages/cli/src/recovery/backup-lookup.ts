@@ -9,8 +9,8 @@ import { kindOf, openForReading, type ParsedSource, parseSource, savedDestinatio
 import { exists } from "@quorate/host/system/file-lookup";
 import { placeOf } from "../backup/source-arguments.ts";
 import { CommandError } from "../command/errors.ts";
-import { shellQuote } from "../connection/suggested-commands.ts";
 import { printLine } from "../command/output.ts";
+import { shellQuote } from "../connection/suggested-commands.ts";
 
 export interface BackupSearch {
   /** The value of --from, if given. */

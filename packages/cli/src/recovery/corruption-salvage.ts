@@ -16,11 +16,11 @@ import {
 import { foreignCopyError, preferredTo } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { isLostBytesError, lacksSpace } from "@quorate/platform";
 import { CommandError } from "../command/errors.ts";
+import { printLine } from "../command/output.ts";
 import { fetched } from "./backup-lookup.ts";
 import { optionalCatalog } from "./recovery-catalog.ts";
 import { backupSearch, orSkip, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
 import { salvageLines } from "./salvage-report.ts";
-import { printLine } from "../command/output.ts";
 
 /**
  * The maximum number of backups to try as a source for the records that a corrupt data directory has lost. One is not

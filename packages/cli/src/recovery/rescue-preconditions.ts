@@ -1,16 +1,16 @@
 /** Checks that a rescue is needed at all: it changes nothing if the old cluster works, or only has to be started. */
 import { resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { hasMajority, quorumText, UNCHECKED_WITNESS, type VoterState } from "@quorate/health";
 import type { CachedMemberList, Copy, OldWitnessAccess, RunningPeer } from "@quorate/host/recovery/recovery-target";
 import { BEFORE_STOP_WARNING, memberName, removedIdsOf } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { isElectableWithWitness, type WitnessReading } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import type { Member } from "@quorate/membership";
 import { CommandError } from "../command/errors.ts";
+import { printLine } from "../command/output.ts";
 import { KUBEADM_ADDITION } from "../connection/kubeadm/kubeadm-advice.ts";
 import { directoryFlag, ownCommand } from "../connection/suggested-commands.ts";
 import type { RecoveryContext } from "./recovery-context.ts";
-import { printLine } from "../command/output.ts";
-import { setTimeout as sleep } from "node:timers/promises";
 
 /**
  * How long to wait for members to report that they have no leader. They notice a quorum loss only after an election

@@ -14,7 +14,7 @@ import { CommandError, throwAsFailure, UsageError } from "../../command/errors.t
 import type { Flag, FlagValues } from "../../command/flags.ts";
 import { stepLines } from "../../command/lines.ts";
 import { printLine } from "../../command/output.ts";
-import { CONNECTION_FLAGS, givenDirectory, resolveConnection } from "../../connection/connection-options.ts";
+import { connectionFlagsWith, givenDirectory, resolveConnection } from "../../connection/connection-options.ts";
 import { announce, kubeadmMemberToRecover } from "../../connection/kubeadm/kubeadm-member.ts";
 import { DATA_DIR_FLAG } from "../../connection/member-on-this-host.ts";
 import { ownCommand } from "../../connection/suggested-commands.ts";
@@ -27,13 +27,10 @@ const REJOIN_FLAGS: readonly Flag[] = [
   DRY_RUN_FLAG,
   YES_FLAG,
   DATA_DIR_FLAG,
-  ...CONNECTION_FLAGS,
-  {
-    name: "endpoints",
-    type: "string",
+  ...connectionFlagsWith({
     placeholder: "URLS",
     help: "With etcd's flags: client URLs of the other cluster, separated by commas.",
-  },
+  }),
 ];
 
 export const REJOIN_COMMAND: Definition = {
@@ -165,9 +162,7 @@ async function switchMember(directory: string, text: string): Promise<void> {
     }
     const waitedMs = performance.now() - sinceMs;
     if (waitedMs > TAKEN_WITHIN_MS && withdrawSwitch(directory)) {
-      throw new CommandError(
-        "nothing was changed here: the member has not taken the request",
-      );
+      throw new CommandError("nothing was changed here: the member has not taken the request");
     }
     if (waitedMs > DONE_WITHIN_MS)
       throw new CommandError("the member has taken the request and has not finished: see its log");

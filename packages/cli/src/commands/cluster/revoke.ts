@@ -4,7 +4,7 @@ import type { Definition } from "../../command/command.ts";
 import { DRY_RUN_FLAG } from "../../command/confirmation.ts";
 import { UsageError } from "../../command/errors.ts";
 import type { Flag, FlagValues } from "../../command/flags.ts";
-import { connectionFlagsWithHelp } from "../../connection/connection-options.ts";
+import { connectionFlagsWith } from "../../connection/connection-options.ts";
 import { DATA_DIR_FLAG } from "../../connection/member-on-this-host.ts";
 
 const KINDS: readonly string[] = ["client", "observer", "member", "token"];
@@ -20,9 +20,10 @@ const REVOKE_FLAGS: readonly Flag[] = [
   DRY_RUN_FLAG,
   { name: "yes", type: "bool", short: "y", help: "Do not ask before revoking the certificate that this command uses." },
   DATA_DIR_FLAG,
-  ...connectionFlagsWithHelp(
-    "Voters to connect to, separated by commas. Default: $ETCDCTL_ENDPOINTS, or the member on this machine.",
-  ),
+  ...connectionFlagsWith({
+    placeholder: "URLS",
+    help: "Voters to connect to, separated by commas. Default: $ETCDCTL_ENDPOINTS, or the member on this machine.",
+  }),
 ];
 
 export const REVOKE_COMMAND: Definition = {

@@ -7,9 +7,9 @@ import type { Clock, Timers } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command/errors.ts";
 import { quoted } from "../../command/go-formatting.ts";
 import { rangeOfPrefix } from "../../command/input-parsing.ts";
+import { stopSignal } from "../../command/signals.ts";
 import type { Session } from "../../session/session.ts";
 import { failureOf } from "../../session/session-command.ts";
-import { stopSignal } from "../../command/signals.ts";
 
 /**
  * An environment variable that scales down the load of `quorate ctl check`. Tests set it to a fraction, such as 0.05,
