@@ -12,6 +12,18 @@ const FLAGS_AS_COMMANDS: ReadonlyMap<string, string> = new Map([
 
 /** Resolves with the exit code. `words` are all arguments of the process. */
 export async function dispatch(words: string[], programName: Context["programName"]): Promise<number> {
+  try {
+    return await startRow(words, programName);
+  } catch (error) {
+    // Outside a command, only the output of a help page can fail. The bundle of `ctl` has a CommandError of its own.
+    if ((error as { kind?: unknown }).kind !== "Command") throw error;
+
+    (await import("../command/output.ts")).printWarning(`Error: ${(error as Error).message}`);
+    return 1;
+  }
+}
+
+async function startRow(words: string[], programName: Context["programName"]): Promise<number> {
   const [first = "help", ...args] = await withRowFirst(words, programName);
   if (first === COMPLETION_REQUEST) return completeFirstWord(args);
 
