@@ -4,8 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { rmSync, statfsSync } from "node:fs";
-import { join } from "node:path";
+import { statfsSync } from "node:fs";
 import { describe, it } from "node:test";
 import { type ClusterMember, STABLE_LEADER, withCluster, withoutMounts } from "../harness/cluster.ts";
 import { runQuorate, until } from "../harness/processes.ts";
@@ -116,19 +115,19 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
   it("without a reserve, and without space for the live keys in the WAL, recovers once it is enlarged as advised", () =>
     withCluster({ size: 1 }, async (cluster) => {
       const member = cluster.members[0]!;
-      await onSmallDisk(member);
-      for (let i = 0; i < 100; i++) await member.calls.put("k0", randomValue());
+      // On a large volume the member keeps no reserve.
+      for (let i = 0; i < 700; i++) await member.calls.put("k0", randomValue());
       await member.end("SIGTERM");
       await member.start(["--backend-batch-interval=1h"]);
       await member.untilHealthy();
-      const values = Array.from({ length: KEY_COUNT }, () => [randomValue()]);
+      // These keys are too few to trigger a commit, and too many for the space of the WAL's spare segments.
+      const values = Array.from({ length: 120 }, () => [randomValue()]);
       for (const [key, [value]] of values.entries()) await member.calls.put(`k${key}`, value!);
 
       await member.end("SIGKILL");
-      rmSync(join(member.directory, "data/member/reserve"));
+      member.limitDisk(DISK_MEGABYTES);
       member.fillDisk();
       await member.start();
-
       const { code, output } = await freeHistory(member);
       assert.equal(code, 1, output);
       await enlargeAsAdvised(member, output, values.length);

@@ -95,7 +95,7 @@ describe("a directory of format 1", { timeout: 300_000 }, () => {
       copy("small");
       const usedKiB = Number.parseInt(execFileSync("du", ["-sk", directory], { encoding: "utf8" }), 10);
       execFileSync("mount", ["-o", `remount,size=${usedKiB + 20_000}k`, directory]);
-      const reason = /too little space\. The new files take about .* 40\.\d MB at most, and [12]\d\.\d MB are free/;
+      const reason = /too little space\. The new files take 40\.\d MB at most, and [12]\d\.\d MB are free/;
       await assertRefused({ directory }, reason);
     } finally {
       execFileSync("umount", [directory]);
