@@ -164,7 +164,7 @@ test("a client version that is not UTF-8 is rejected for unary calls and streams
 
 // covers: WT-18
 test("only streams that require a leader fail after three election timeouts without one", async () => {
-  const cluster = await SimulatedCluster.serving(3, { grayFailover: false });
+  const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const watch = follower.openStream(WATCH, asking(WATCH));
   watch.send(WatchRequest, { createRequest: a });
@@ -184,7 +184,7 @@ test("only streams that require a leader fail after three election timeouts with
 });
 
 test("a stream survives any number of shorter periods without a leader", async () => {
-  const cluster = await SimulatedCluster.serving(3, { grayFailover: false });
+  const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const watch = follower.openStream(WATCH, asking(WATCH));
   for (let i = 0; i < 4; i++) {

@@ -32,7 +32,6 @@ async function behind(
   const cluster = await SimulatedCluster.serving(3, {
     snapshotCount: 10,
     snapshotCatchupEntries: 1,
-    grayFailover: false,
   });
   for (let i = 0; i < 40; i++) put(cluster, `k${i}`, 32 * 1024);
   cluster.advance(1000);

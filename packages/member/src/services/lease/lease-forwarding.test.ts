@@ -129,7 +129,7 @@ test("a lease's remaining TTL is the same on every member, and -1 for an unknown
 
 test("a partitioned follower fails with no leader at the request timeout", async () => {
   for (const leaderlessMs of [0, 3000]) {
-    const cluster = await SimulatedCluster.serving(3, { grayFailover: false });
+    const cluster = await SimulatedCluster.serving(3);
     const [follower] = cluster.followers as [ClusterMachine];
     grant(cluster, cluster.leader, 7, 3600);
     cluster.partition(follower);
@@ -216,7 +216,7 @@ test("forwarding stops when the client disconnects", async () => {
 // covers: LE-02 (etcd#15247)
 test("a leader that was paused renews no lease before it has confirmed its leadership", async () => {
   for (const isReplaced of [false, true]) {
-    const cluster = await SimulatedCluster.serving(3, { grayFailover: false });
+    const cluster = await SimulatedCluster.serving(3);
     const stale = cluster.leader;
     grant(cluster, stale, 7, 60);
     if (isReplaced) cluster.partition(stale);

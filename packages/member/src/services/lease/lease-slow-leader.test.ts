@@ -17,8 +17,17 @@ const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 
 /** Starts three members, and grants leases with these TTLs and the IDs 1, 2, and so on. */
 async function withLeases(...ttlsSeconds: number[]): Promise<SimulatedCluster> {
-  // The slow leader must keep leading, and no member may send its clients away.
-  const cluster = await SimulatedCluster.serving(3, { grayFailover: false });
+  return grantLeases(await SimulatedCluster.serving(3), ttlsSeconds);
+}
+
+/** Like {@link withLeases}, but the leader then commits nothing. With gray failover its followers would depose it. */
+async function withStuckLeader(...ttlsSeconds: number[]): Promise<SimulatedCluster> {
+  const cluster = grantLeases(await SimulatedCluster.serving(3, { grayFailover: false }), ttlsSeconds);
+  cluster.isLost = ({ type }) => type === MessageType.App;
+  return cluster;
+}
+
+function grantLeases(cluster: SimulatedCluster, ttlsSeconds: readonly number[]): SimulatedCluster {
   for (const [i, TTL] of ttlsSeconds.entries()) {
     cluster.call(cluster.leader, GRANT, LeaseGrantRequest, { ID: BigInt(i + 1), TTL }, LeaseGrantResponse);
   }
@@ -139,8 +148,7 @@ test("a lease outlives its TTL while its renewal waits, and is reported as alive
 });
 
 test("a renewal that is queued behind an overdue lease gives its lease a whole TTL from its arrival", async () => {
-  const cluster = await withLeases(2, 3);
-  cluster.isLost = ({ type }) => type === MessageType.App;
+  const cluster = await withStuckLeader(2, 3);
   run(cluster, 2900);
   const stream = open(cluster.leader, 1, 2);
 
@@ -153,8 +161,7 @@ test("a renewal that is queued behind an overdue lease gives its lease a whole T
 
 test("a lease that is renewed behind an overdue one survives a revocation that takes longer than its TTL", async () => {
   for (const isForwarded of [false, true]) {
-    const cluster = await withLeases(2, 4);
-    cluster.isLost = ({ type }) => type === MessageType.App;
+    const cluster = await withStuckLeader(2, 4);
     run(cluster, 2500);
     const stream = open(isForwarded ? cluster.followers[0]! : cluster.leader, 1);
     for (let i = 0; i < 3; i++) {
