@@ -4,8 +4,20 @@
  * A key with a lease stands for a running process, and every lock and election is such a key. So a key that has a lease,
  * now or in the desired state, is never written or deleted.
  */
-import { assert } from "@quorate/platform";
-import type { Version } from "../history/external-sort.ts";
+import { assert } from "@quorate/platform/assert";
+
+/** What is stored under a key. */
+export interface Contents {
+  readonly value: Uint8Array;
+  /** 0n if the key is permanent. */
+  readonly lease: bigint;
+}
+
+export interface Version extends Contents {
+  readonly key: Uint8Array;
+  readonly createRevision: number;
+  readonly modRevision: number;
+}
 
 /**
  * The first three change the key. The others leave it alone:
@@ -31,7 +43,7 @@ export function actionOf(desired: Version | undefined, current: Version | undefi
   if (current === undefined) return "create";
   if (current.lease !== 0n) return "blocked";
 
-  return Buffer.compare(desired.value, current.value) === 0 ? "same" : "update";
+  return compareBytes(desired.value, current.value) === 0 ? "same" : "update";
 }
 
 /** Visits each key of either state once, in ascending order. Both must be sorted by key, without duplicates. */
@@ -47,17 +59,25 @@ export async function joinStates(
     next = rest.next().value;
 
     // Out of order, a desired key would be pruned.
-    assert(next === undefined || Buffer.compare(taken.key, next.key) < 0, "the desired keys ascend");
+    assert(next === undefined || compareBytes(taken.key, next.key) < 0, "the desired keys ascend");
     return taken;
   };
 
   for await (const page of currentPages) {
     for (const current of page) {
-      while (next !== undefined && Buffer.compare(next.key, current.key) < 0) visit(takeDesired(), undefined);
+      while (next !== undefined && compareBytes(next.key, current.key) < 0) visit(takeDesired(), undefined);
 
-      const isDesired = next !== undefined && Buffer.compare(next.key, current.key) === 0;
+      const isDesired = next !== undefined && compareBytes(next.key, current.key) === 0;
       visit(isDesired ? takeDesired() : undefined, current);
     }
   }
   while (next !== undefined) visit(takeDesired(), undefined);
+}
+
+/** etcd's order of keys. Browsers lack `Buffer.compare`. */
+export function compareBytes(a: Uint8Array, b: Uint8Array): number {
+  const length = Math.min(a.length, b.length);
+  for (let i = 0; i < length; i++) if (a[i] !== b[i]) return a[i]! - b[i]!;
+
+  return a.length - b.length;
 }

@@ -5,10 +5,10 @@ import { isDeepStrictEqual } from "node:util";
 import { CompareResult } from "@quorate/api";
 import { type KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import * as fc from "fast-check";
-import { joinStates } from "./comparison.ts";
 import { Plan } from "./plan.ts";
 import { PlanGuard } from "./plan-guard.ts";
-import { type Target, writeAtomically } from "./transaction.ts";
+import { failureOf, newList } from "./testing/model-store.ts";
+import type { Target } from "./transaction.ts";
 
 type State = Partial<Record<string, string>>;
 type Keys = ReadonlyMap<string, KeyValue>;
@@ -52,9 +52,7 @@ class Store {
       yield stored;
     }
 
-    const plan = new Plan(true, revision);
-    await joinStates(recordsOf(wanted), pages(), (desired, current) => plan.add(desired, current));
-    return plan;
+    return Plan.of(recordsOf(wanted), pages(), { revision, prunes: true, newList });
   }
 
   apply({ compare, success }: TxnRequest): TxnResponse {
@@ -79,7 +77,7 @@ class Store {
   }
 }
 
-/** Applies a plan as reconcile.ts does, and resolves with whether it has succeeded. */
+/** Plans and applies a state, and resolves with whether it has succeeded. */
 async function apply(store: Store, wanted: State, isAtomic: boolean, scheduler: fc.Scheduler): Promise<boolean> {
   const turn = (): Promise<void> => scheduler.schedule(Promise.resolve());
   await turn();
@@ -91,19 +89,16 @@ async function apply(store: Store, wanted: State, isAtomic: boolean, scheduler: 
   await guard.checkBeforeWriting(store.revision);
 
   let leftCount = plan.changeCount;
-  const unguarded: Target = {
+  const target: Target = {
     txn: (request) => turn().then(() => store.apply(TxnRequest.decode(TxnRequest.encode(request)))),
+    failureOf,
     pause: turn,
     settled(_change, outcome) {
       if (outcome !== "conflict") leftCount--;
     },
     isStopped: () => false,
   };
-  const target = guard.around(unguarded);
-  if (isAtomic) await writeAtomically([...plan.list("create", "update", "delete")], target);
-  else await plan.writeInParts(target, () => guard.checkBeforeDeleting());
-
-  if (leftCount === 0) await guard.checkResult();
+  await guard.write(target, isAtomic);
   return leftCount === 0 && !guard.isOutdated;
 }
 

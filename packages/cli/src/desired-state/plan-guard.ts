@@ -11,19 +11,16 @@
  * etcd's compares cannot tell a lock from other new keys, and they see a deletion only of a key that they name. So a write
  * may still slip between a check and a transaction. The last check finds it, so that two plans never both succeed.
  */
-import { CompareResult, CompareTarget } from "@quorate/api";
-import type { Compare, Init, TxnRequest, TxnResponse } from "@quorate/api/messages";
-import { CompactedError, UnknownOutcomeError } from "@quorate/client";
-import type { KeyRange } from "../command/input-parsing.ts";
-import { isTxnTooLarge } from "../history/history-reader.ts";
+import { CompareResult, CompareTarget } from "@quorate/api/enums";
 import type { ListName, Plan } from "./plan.ts";
+import type { Compare, TxnRequest, TxnResponse } from "./store.ts";
 import { Tallies } from "./tallies.ts";
-import type { Target, WriteOutcome } from "./transaction.ts";
+import { type AtomicOutcome, type Target, type WriteOutcome, writeAtomically } from "./transaction.ts";
 
 export interface GuardedPrefix {
-  readonly range: KeyRange;
-  /** Plans for the keys at a revision, by default the current one. Rejects with CompactedError only if one is given. */
-  planAt(revision?: number): Promise<Plan>;
+  readonly range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
+  /** Plans again, for the keys at `revision`, or for the current ones if that is compacted. */
+  planAt(revision: number): Promise<Plan>;
 }
 
 const CHECKED_LISTS = ["create", "update", "delete", "blocked"] as const;
@@ -54,22 +51,39 @@ export class PlanGuard {
     return this.differences.size > 0;
   }
 
-  /** `revision` is the store's current one. Rejects with StoreError or CommandError, like the other checks. */
+  /** `revision` is the store's current one. Rejects as `planAt` does. */
   checkBeforeWriting(revision: number): Promise<void> {
     return this.#check(revision, CHECKED_LISTS);
   }
 
-  checkBeforeDeleting(): Promise<void> {
-    return this.#check(this.#seenRevision, ["delete", "blocked"]);
-  }
+  /**
+   * Applies the plan, in one transaction or in parts, and tells the target the outcome of each key. In parts it resolves
+   * with "done", however far it has got. Rejects as the store or `planAt` does.
+   */
+  async write(unguarded: Target, isAtomic: boolean): Promise<AtomicOutcome> {
+    const plan = this.#shown;
+    let leftCount = plan.changeCount;
+    const settled: Target["settled"] = (change, outcome) => {
+      if (outcome === "applied" || outcome === "already") leftCount--;
+      unguarded.settled(change, outcome);
+    };
+    const target = this.#around({ ...unguarded, settled });
 
-  /** Looks at the moment of the last response, because a later writer has seen the result. */
-  checkResult(): Promise<void> {
-    return this.#check(this.#seenRevision, ["blocked"]);
+    // A single key cannot be split, and `writeInParts` names it if it is too large.
+    let outcome: AtomicOutcome = "done";
+    if (isAtomic && plan.changeCount > 1) {
+      outcome = await writeAtomically([...plan.list("create", "update", "delete")], target);
+    } else {
+      await plan.writeInParts(target, () => this.#check(this.#seenRevision, ["delete", "blocked"]));
+    }
+
+    // This looks at the moment of the last response, because a later writer has seen the result.
+    if (leftCount === 0) await this.#check(this.#seenRevision, ["blocked"]);
+    return outcome;
   }
 
   /** Returns a target that stops as soon as the plan is outdated. */
-  around(target: Target): Target {
+  #around(target: Target): Target {
     return {
       ...target,
       isStopped: () => this.isOutdated || target.isStopped(),
@@ -84,7 +98,7 @@ export class PlanGuard {
     };
   }
 
-  async #sendFirst(request: Init<TxnRequest>, target: Target): Promise<TxnResponse> {
+  async #sendFirst(request: TxnRequest, target: Target): Promise<TxnResponse> {
     for (let count = 1; ; count++) {
       const isFenced = count <= FENCED_ATTEMPTS_MAX && this.#checked.storedBytes <= FENCED_BYTES_MAX;
       const response = await this.#sendWithConditions(request, target, isFenced ? [this.#fence()] : []);
@@ -98,22 +112,24 @@ export class PlanGuard {
   }
 
   /** Sends the request with as many conditions as the members' limits allow. */
-  async #sendWithConditions(request: Init<TxnRequest>, target: Target, fences: Init<Compare>[]): Promise<TxnResponse> {
+  async #sendWithConditions(request: TxnRequest, target: Target, fences: Compare[]): Promise<TxnResponse> {
     const choices = [[...fences, ...this.#checked.unchangedKeys], fences, []];
     for (let i = 0; ; i++) {
       const conditions = choices[i]!;
       try {
         return await target.txn({ ...request, compare: [...request.compare!, ...conditions] });
       } catch (error) {
+        const failure = target.failureOf(error);
+
         // The plan's own write may be in the prefix by now.
-        if (error instanceof UnknownOutcomeError) this.#hasBegun = true;
-        if (!isTxnTooLarge(error) || conditions.length === 0) throw error;
+        if (failure === "lost") this.#hasBegun = true;
+        if (failure !== "too-large" || conditions.length === 0) throw error;
       }
     }
   }
 
   /** Holds if no key of the prefix was created or changed since the last check. */
-  #fence(): Init<Compare> {
+  #fence(): Compare {
     const modRevision = this.#checked.revision + 1;
     return { ...this.#prefix.range, target: CompareTarget.MOD, result: CompareResult.LESS, modRevision };
   }
@@ -123,10 +139,7 @@ export class PlanGuard {
     const hasOnlyOwnWrites = revision <= this.#checked.revision + this.#ownCount;
     if (hasOnlyOwnWrites || this.isOutdated) return;
 
-    const later = await this.#prefix.planAt(revision).catch((error: unknown) => {
-      if (error instanceof CompactedError) return this.#prefix.planAt();
-      throw error;
-    });
+    const later = await this.#prefix.planAt(revision);
     try {
       for (const name of CHECKED_LISTS) {
         const differing = pending.includes(name) ? later.listBeyond(this.#shown, name) : later.list(name);

@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
-import { UnknownOutcomeError } from "@quorate/client";
 import * as fc from "fast-check";
-import { joinStates } from "./comparison.ts";
 import { Plan } from "./plan.ts";
+import { failureOf, newList, StoreFailure } from "./testing/model-store.ts";
 import { type Target, writeAtomically } from "./transaction.ts";
 
 const NAMES = ["a", "a/", "a/b", "a\0", "b", "\xff"];
@@ -27,6 +26,7 @@ class Model implements Target {
   readonly keys = new Map<string, KeyValue>();
   /** The keys of each transaction that has written. */
   readonly writes: string[][] = [];
+  readonly failureOf = failureOf;
   readonly late: TxnRequest[] = [];
   readonly #rivalKeys = new Set<string>();
   readonly #steps: Step[];
@@ -53,7 +53,7 @@ class Model implements Target {
     if (fate === "answered") return this.apply(request);
     if (fate === "unanswered") this.apply(request);
     if (fate === "late") this.late.push(request);
-    throw new UnknownOutcomeError("lost", { code: "UNAVAILABLE" });
+    throw new StoreFailure("lost");
   }
 
   apply({ compare, success }: TxnRequest): TxnResponse {
@@ -101,14 +101,13 @@ async function planOf(desired: Model, store: Model, prunes: boolean): Promise<Pl
     yield store.sorted.slice(0, 2);
     yield store.sorted.slice(2);
   }
-  const plan = new Plan(prunes, 0);
-  await joinStates(desired.sorted, pages(), (wanted, current) => plan.add(wanted, current));
-  return plan;
+  return Plan.of(desired.sorted, pages(), { revision: 0, prunes, newList });
 }
 
 function targetOf(store: Model): Target {
   return {
     txn: (request) => store.txn(request),
+    failureOf,
     pause: store.pause,
     settled: store.settled,
     isStopped: store.isStopped,
@@ -123,7 +122,7 @@ test("only planned keys are written, a later write survives, and a rerun reaches
     prunes: fc.boolean(),
     isAtomic: fc.boolean(),
   });
-  const property = fc.property(cases, async ({ wanted, start, steps, prunes, isAtomic }) => {
+  const property = fc.asyncProperty(cases, async ({ wanted, start, steps, prunes, isAtomic }) => {
     const desired = new Model(wanted);
     const store = new Model(start, steps);
     const plan = await planOf(desired, store, prunes);

@@ -2,15 +2,31 @@
  * The changes that turn a prefix into its desired state. A plan holds all its values, in temporary files if need be, so a
  * later compaction cannot affect it. What is shown and what is written come from the same lists.
  */
-import type { Compare, Init } from "@quorate/api/messages";
-import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
-import { TXN_OPERATIONS } from "../history/history-reader.ts";
-import { type Action, actionOf } from "./comparison.ts";
+import { type Action, actionOf, compareBytes, joinStates, type Version, type VisitPair } from "./comparison.ts";
+import { type Compare, TXN_OPERATIONS } from "./store.ts";
 import { type Change, guardOf, requestBytesOf, type Target } from "./transaction.ts";
 import { writeChanges } from "./writer.ts";
 
 /** The actions whose keys are listed. "replaced" has the old versions of the keys in "update". */
 export type ListName = Exclude<Action, "same" | "extra"> | "replaced";
+
+/** Holds changes in the order in which they are added, and may be iterated again and again. */
+export interface ChangeList extends Iterable<Change> {
+  /** Copies the version's bytes. */
+  add(version: Version, tag: ListName): void;
+  close(): void;
+}
+
+export interface PlanOptions {
+  /** The revision at which the current keys are read. */
+  readonly revision: number;
+  /** If true, the keys that are not desired are deleted. */
+  readonly prunes: boolean;
+  /** Returns an empty list. One that spills into a file bounds the plan's memory. */
+  newList(): ChangeList;
+  /** Sees each key before it is planned, and may throw to refuse the plan. An absent side is undefined. */
+  readonly inspect?: VisitPair;
+}
 
 /** About what a member needs in memory for a key that it reads, beside its bytes. */
 const KEY_OVERHEAD_BYTES = 256;
@@ -32,36 +48,39 @@ export class Plan {
   /** The size of all keys that the prefix has. */
   storedBytes = 0;
   /** Compares that hold while the keys that are as desired stay so. There are no more than a transaction can have. */
-  readonly unchangedKeys: Init<Compare>[] = [];
-  readonly #prunes: boolean;
-  readonly #lists = new Map<ListName, ExternalSorter<ListName>>();
+  readonly unchangedKeys: Compare[] = [];
+  readonly #options: PlanOptions;
+  readonly #lists = new Map<ListName, ChangeList>();
 
-  /** `prunes` means that keys which are not desired are deleted. Call `close` after use. */
-  constructor(prunes: boolean, revision: number) {
-    this.revision = revision;
-    this.#prunes = prunes;
+  /**
+   * Plans the changes from the current keys to the desired ones. Both must ascend, without duplicates. Rejects with what
+   * they, a list or `inspect` throw. Call `close` after use.
+   */
+  static async of(
+    desired: Iterable<Version>,
+    currentPages: AsyncIterable<readonly Version[]>,
+    options: PlanOptions,
+  ): Promise<Plan> {
+    const plan = new Plan(options);
+    try {
+      await joinStates(desired, currentPages, (wanted, current) => {
+        options.inspect?.(wanted, current);
+        plan.#add(wanted, current);
+      });
+      return plan;
+    } catch (error) {
+      plan.close();
+      throw error;
+    }
+  }
+
+  private constructor(options: PlanOptions) {
+    this.revision = options.revision;
+    this.#options = options;
   }
 
   get changeCount(): number {
     return this.counts.create + this.counts.update + this.counts.delete;
-  }
-
-  /** Plans one key, and copies its bytes. Throws CommandError if a temporary file cannot be written. */
-  add(desired: Version | undefined, current: Version | undefined): void {
-    const action = actionOf(desired, current, this.#prunes);
-    this.counts[action]++;
-    if (current !== undefined) this.storedBytes += KEY_OVERHEAD_BYTES + current.key.length + current.value.length;
-    if (action === "same" && this.unchangedKeys.length < TXN_OPERATIONS) {
-      this.unchangedKeys.push(guardOf({ key: Buffer.from(current!.key), modRevision: current!.modRevision }));
-    }
-    if (action === "same" || action === "extra") return;
-
-    const { key, value } = (desired ?? current)!;
-    this.#append(action, { key, value, lease: 0n, createRevision: 0, modRevision: current?.modRevision ?? 0 });
-    if (action === "update") this.#append("replaced", current!);
-
-    const isWritten = action !== "leased" && action !== "blocked";
-    if (isWritten) this.requestBytes += requestBytesOf({ key, value, tag: action });
   }
 
   /** Yields the given lists one after the other, each in key order. A deletion has the old value. */
@@ -75,9 +94,9 @@ export class Plan {
     let next = known.next().value;
 
     for (const change of this.list(name)) {
-      while (next !== undefined && Buffer.compare(next.key, change.key) < 0) next = known.next().value;
+      while (next !== undefined && compareBytes(next.key, change.key) < 0) next = known.next().value;
 
-      const isSameKey = next !== undefined && Buffer.compare(next.key, change.key) === 0;
+      const isSameKey = next !== undefined && compareBytes(next.key, change.key) === 0;
       const isKnown = isSameKey && (name === "blocked" || next!.modRevision === change.modRevision);
       if (!isKnown) yield change;
     }
@@ -85,7 +104,7 @@ export class Plan {
 
   /**
    * Applies the plan in several transactions. Nothing is deleted unless every put has succeeded, so that a renamed key
-   * is never missing under both names. `beforeDeleting` may stop the target. Rejects with StoreError.
+   * is never missing under both names. `beforeDeleting` may stop the target. Rejects as the store does.
    */
   async writeInParts(target: Target, beforeDeleting?: () => Promise<void>): Promise<void> {
     let missingCount = this.counts.create + this.counts.update;
@@ -105,8 +124,25 @@ export class Plan {
     for (const list of this.#lists.values()) list.close();
   }
 
+  #add(desired: Version | undefined, current: Version | undefined): void {
+    const action = actionOf(desired, current, this.#options.prunes);
+    this.counts[action]++;
+    if (current !== undefined) this.storedBytes += KEY_OVERHEAD_BYTES + current.key.length + current.value.length;
+    if (action === "same" && this.unchangedKeys.length < TXN_OPERATIONS) {
+      this.unchangedKeys.push(guardOf({ key: new Uint8Array(current!.key), modRevision: current!.modRevision }));
+    }
+    if (action === "same" || action === "extra") return;
+
+    const { key, value } = (desired ?? current)!;
+    this.#append(action, { key, value, lease: 0n, createRevision: 0, modRevision: current?.modRevision ?? 0 });
+    if (action === "update") this.#append("replaced", current!);
+
+    const isWritten = action !== "leased" && action !== "blocked";
+    if (isWritten) this.requestBytes += requestBytesOf({ key, value, tag: action });
+  }
+
   #append(name: ListName, version: Version): void {
-    if (!this.#lists.has(name)) this.#lists.set(name, new ExternalSorter(byKeyAndRevision));
+    if (!this.#lists.has(name)) this.#lists.set(name, this.#options.newList());
     this.#lists.get(name)!.add(version, name);
   }
 }

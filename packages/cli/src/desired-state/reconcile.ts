@@ -4,19 +4,19 @@
  *     desired state ──┐
  *     current keys ───┴─▶ plan ─▶ diff ─▶ question ─▶ one transaction, or several ─▶ the command that takes it back
  */
+import { CompactedError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { printable } from "@quorate/platform/terminal-text";
 import { CONFIRMATION_FLAGS, confirmPlan } from "../command/confirmation.ts";
 import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import type { Flag } from "../command/flags.ts";
 import { type FlagValues, flag } from "../command/flags.ts";
-import type { Version } from "../history/external-sort.ts";
+import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
 import { type HistoryReader, isTxnTooLarge, retryIfCompacted } from "../history/history-reader.ts";
 import { mayShowValues, VALUES_FLAG } from "../history/stored-values.ts";
 import { counted, displayText, type Output } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
 import { errorKindOf } from "../session/session-command.ts";
-import { joinStates } from "./comparison.ts";
 import { ALLOW_INCOMPLETE_FLAG, failIfInDoubt, refuseIfInDoubt } from "./doubts.ts";
 import { refuseKubernetesObject, refuseKubernetesPrefix } from "./kubernetes-guard.ts";
 import { Plan } from "./plan.ts";
@@ -24,7 +24,7 @@ import { showDiff } from "./plan-diff.ts";
 import { PlanGuard } from "./plan-guard.ts";
 import { ALL_KEYS_FLAG, isOpenEnded, placeText } from "./prefix-operand.ts";
 import { Tallies } from "./tallies.ts";
-import { type AtomicOutcome, guardOf, type WriteOutcome, writeAtomically } from "./transaction.ts";
+import { guardOf, type WriteOutcome } from "./transaction.ts";
 import { undoCommand, undoLines } from "./undo-command.ts";
 import { runWrites, type WriteRun } from "./write-run.ts";
 
@@ -79,7 +79,7 @@ export async function reconcile(task: Reconciliation): Promise<void> {
   const { session, reader, prefix } = task;
   await refuseKubernetesPrefix(reader, prefix);
 
-  const plan = await planAt(task);
+  const plan = await planNow(task);
   try {
     task.checkPlan?.(plan);
 
@@ -100,26 +100,32 @@ export async function reconcile(task: Reconciliation): Promise<void> {
   }
 }
 
-/** Rejects with CompactedError only if a `revision` is given. */
-async function planAt(task: Reconciliation, revision?: number): Promise<Plan> {
-  const { reader, desired, prunes, output } = task;
-  if (revision === undefined)
-    return retryIfCompacted(output, async () => planAt(task, (await reader.header()).revision));
-
-  const plan = new Plan(prunes, revision);
-  const count = output.counter("comparing");
+/** Plans for the keys at `revision`, or for the current ones if that is compacted. */
+async function planAt(task: Reconciliation, revision: number): Promise<Plan> {
   try {
-    await joinStates(desired(), reader.keysAt(revision), (wanted, current) => {
-      refuseKubernetesObject(wanted);
-      refuseKubernetesObject(current);
-      plan.add(wanted, current);
-      count();
-    });
-    return plan;
+    return await compareAt(task, revision);
   } catch (error) {
-    plan.close();
+    if (error instanceof CompactedError) return planNow(task);
     throw error;
   }
+}
+
+function planNow(task: Reconciliation): Promise<Plan> {
+  return retryIfCompacted(task.output, async () => compareAt(task, (await task.reader.header()).revision));
+}
+
+function compareAt({ reader, desired, prunes, output }: Reconciliation, revision: number): Promise<Plan> {
+  const count = output.counter("comparing");
+  return Plan.of(desired(), reader.keysAt(revision), {
+    revision,
+    prunes,
+    newList: () => new ExternalSorter(byKeyAndRevision),
+    inspect(wanted, current) {
+      refuseKubernetesObject(wanted);
+      refuseKubernetesObject(current);
+      count();
+    },
+  });
 }
 
 /** Tests the members' --max-txn-ops with a transaction that only has the compares. */
@@ -192,19 +198,7 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
     settled: (change, outcome) => done.add(outcome, change),
     state: () => `applied ${done.count("applied").toLocaleString("en-US")} of ${counted(plan.changeCount, "change")}`,
   };
-  const leftCount = (): number => plan.changeCount - done.count("applied") - done.count("already");
-  const outcome = await runWrites(run, async (unguarded) => {
-    const target = guard.around(unguarded);
-
-    // A single key cannot be split, and `writeInParts` names it if it is too large.
-    let written: AtomicOutcome = "done";
-    if (isAtomic && plan.changeCount > 1)
-      written = await writeAtomically([...plan.list("create", "update", "delete")], target);
-    else await plan.writeInParts(target, () => guard.checkBeforeDeleting());
-
-    if (leftCount() === 0) await guard.checkResult();
-    return written;
-  }).catch((error: unknown) => {
+  const outcome = await runWrites(run, (target) => guard.write(target, isAtomic)).catch((error: unknown) => {
     const wasDeniedAll = errorKindOf(error) === "PermissionDenied" && !done.has("applied");
     showResult(done, wasDeniedAll ? null : undo, output);
     throw error;
@@ -223,8 +217,10 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
     throw outdatedError("the transaction may have been applied: its response was lost, and keys were written since");
   }
   if (done.has("conflict") && !mayHaveWritten) throw outdatedError(REFUSED);
-  if (leftCount() > 0) {
-    const message = `not applied: ${counted(leftCount(), "change")}`;
+
+  const leftCount = plan.changeCount - done.count("applied") - done.count("already");
+  if (leftCount > 0) {
+    const message = `not applied: ${counted(leftCount, "change")}`;
     throw done.has("conflict") ? outdatedError(message) : new CommandError(message);
   }
   if (guard.isOutdated) throw outdatedError("the plan was applied, but somebody else has written at the same time");

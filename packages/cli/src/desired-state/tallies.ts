@@ -1,20 +1,20 @@
 /** Counts keys by their outcome, and keeps the first few of each for a report. */
-import type { Row } from "../history/external-sort.ts";
+import type { Version } from "./comparison.ts";
 
 export interface Tally {
   count: number;
-  readonly examples: Pick<Row, "key" | "modRevision">[];
+  readonly examples: Pick<Version, "key" | "modRevision">[];
 }
 
 const EXAMPLES = 10;
 
 export class Tallies<Outcome extends string> extends Map<Outcome, Tally> {
-  add(outcome: Outcome, { key, modRevision }: Pick<Row, "key" | "modRevision">): void {
+  add(outcome: Outcome, { key, modRevision }: Pick<Version, "key" | "modRevision">): void {
     if (!this.has(outcome)) this.set(outcome, { count: 0, examples: [] });
 
     const tally = this.get(outcome)!;
     tally.count++;
-    if (tally.count <= EXAMPLES) tally.examples.push({ key: Buffer.from(key), modRevision });
+    if (tally.count <= EXAMPLES) tally.examples.push({ key: new Uint8Array(key), modRevision });
   }
 
   count(outcome: Outcome): number {

@@ -2,23 +2,22 @@
  * Applies changes in one transaction, which requires that each key is as the plan has seen it. That also makes it safe to
  * repeat a transaction whose response was lost. A key that was created and deleted since the plan counts as unchanged.
  */
-import { CompareResult, CompareTarget } from "@quorate/api";
-import type { Compare, Init, KeyValue, RequestOp, TxnRequest, TxnResponse } from "@quorate/api/messages";
-import { StoreError, UnknownOutcomeError } from "@quorate/client";
-import type { Row } from "../history/external-sort.ts";
-import { isTxnTooLarge } from "../history/history-reader.ts";
+import { CompareResult, CompareTarget } from "@quorate/api/enums";
+import { compareBytes, type Version } from "./comparison.ts";
+import type { Compare, Failure, Operation, Store } from "./store.ts";
 
 /** A put, or a deletion if its tag is "delete". `modRevision` is the key's at the time of the plan; 0 if it was absent. */
-export type Change = Row;
+export interface Change extends Version {
+  readonly tag: string;
+}
 
 /** "already" and "conflict" mean that somebody has written the key since the plan: as desired, or otherwise. */
 export type WriteOutcome = "applied" | "already" | "conflict" | "lease-ended" | "too-large";
 
-export interface Target {
+/** A store, and the caller's say in a write that may take many requests. */
+export interface Target extends Store {
   /** True if little should be in flight, because the command shares a memory limit with a member. */
   readonly savesMemory?: boolean;
-  /** Sends one transaction. Rejects with StoreError. */
-  txn(request: Init<TxnRequest>): Promise<TxnResponse>;
   /** Waits before a retry. */
   pause(): Promise<void>;
   /** Called at most once per key. After somebody else's write, `change` has the key's new `modRevision`. */
@@ -30,21 +29,21 @@ export interface Target {
 export interface Attempt {
   readonly revision: number;
   /** Null if the transaction was applied. Otherwise each change's key as it is now; undefined if it is absent. */
-  readonly present: readonly (KeyValue | undefined)[] | null;
+  readonly present: readonly (Version | undefined)[] | null;
 }
 
 /** Writing fails after this many attempts in a row without a response, which take longer than a leader election. */
 export const ATTEMPTS_MAX = 5;
 
-/** Sends the transaction once, with the additional `condition`. Rejects with StoreError. */
-export async function attempt(changes: readonly Change[], target: Target, condition?: Init<Compare>): Promise<Attempt> {
+/** Sends the transaction once, with the additional `condition`. Rejects as the store does. */
+export async function attempt(changes: readonly Change[], store: Store, condition?: Compare): Promise<Attempt> {
   const compare = changes.map(guardOf);
   if (condition !== undefined) compare.push(condition);
 
-  const written = await target.txn({ compare, success: changes.map(operationOf) });
+  const written = await store.txn({ compare, success: changes.map(operationOf) });
   if (written.succeeded) return { revision: written.header!.revision, present: null };
 
-  const { header, responses } = await target.txn({ success: changes.map(({ key }) => ({ requestRange: { key } })) });
+  const { header, responses } = await store.txn({ success: changes.map(({ key }) => ({ requestRange: { key } })) });
   return { revision: header!.revision, present: responses.map(({ responseRange }) => responseRange!.kvs[0]) };
 }
 
@@ -52,7 +51,7 @@ export async function attempt(changes: readonly Change[], target: Target, condit
  * Judges a key after a failed attempt. Returns null if it is still as the plan has seen it. `isInDoubt` means that an
  * earlier attempt may have been applied.
  */
-export function outcomeOf(change: Change, present: KeyValue | undefined, isInDoubt: boolean): WriteOutcome | null {
+export function outcomeOf(change: Change, present: Version | undefined, isInDoubt: boolean): WriteOutcome | null {
   if ((present?.modRevision ?? 0) === change.modRevision) return null;
   if (!isAsDesired(change, present)) return "conflict";
 
@@ -67,7 +66,7 @@ export function outcomeOf(change: Change, present: KeyValue | undefined, isInDou
  */
 export type AtomicOutcome = "done" | "refused" | "too-large" | "unknown";
 
-/** Applies all changes or none. Rejects with StoreError, after which either may be the case. */
+/** Applies all changes or none. Rejects as the store does, after which either may be the case. */
 export async function writeAtomically(changes: readonly Change[], target: Target): Promise<AtomicOutcome> {
   let isInDoubt = false;
   for (let count = 1; !target.isStopped(); count++) {
@@ -77,9 +76,10 @@ export async function writeAtomically(changes: readonly Change[], target: Target
       if (outcomes.some((outcome) => outcome !== null)) return settleAll(changes, outcomes, isInDoubt, target);
       if (!isInDoubt && target.isStopped()) return "refused";
     } catch (error) {
-      if (isTxnTooLarge(error) && !isInDoubt) return "too-large";
-      if (!isTransient(error) || count >= ATTEMPTS_MAX) throw error;
-      if (error instanceof UnknownOutcomeError) isInDoubt = true;
+      const failure = target.failureOf(error);
+      if (failure === "too-large" && !isInDoubt) return "too-large";
+      if (!isTransient(failure) || count >= ATTEMPTS_MAX) throw error;
+      if (failure === "lost") isInDoubt = true;
     }
     await target.pause();
   }
@@ -111,20 +111,25 @@ export function requestBytesOf({ key, value, tag }: Pick<Change, "key" | "value"
 
 const FRAMING_BYTES = 48;
 
-export function isTransient(error: unknown): boolean {
-  return error instanceof StoreError && (error.retryable || error instanceof UnknownOutcomeError);
+export function isTransient(failure: Failure | null): boolean {
+  return failure === "lost" || failure === "unavailable";
 }
 
-export function guardOf({ key, modRevision }: Pick<Change, "key" | "modRevision">): Init<Compare> {
+/** True if particular keys cause the failure, so that other keys may still succeed. */
+export function isKeySpecific(failure: Failure | null): failure is "too-large" | "lease-ended" {
+  return failure === "too-large" || failure === "lease-ended";
+}
+
+export function guardOf({ key, modRevision }: Pick<Change, "key" | "modRevision">): Compare {
   return { key, target: CompareTarget.MOD, result: CompareResult.EQUAL, modRevision };
 }
 
-function operationOf({ key, value, lease, tag }: Change): Init<RequestOp> {
+function operationOf({ key, value, lease, tag }: Change): Operation {
   return tag === "delete" ? { requestDeleteRange: { key } } : { requestPut: { key, value, lease } };
 }
 
-function isAsDesired({ tag, value, lease }: Change, present: KeyValue | undefined): boolean {
+function isAsDesired({ tag, value, lease }: Change, present: Version | undefined): boolean {
   if (tag === "delete") return present === undefined;
 
-  return present?.lease === lease && Buffer.compare(present.value, value) === 0;
+  return present?.lease === lease && compareBytes(present.value, value) === 0;
 }

@@ -1,10 +1,12 @@
 /** Connects the writer with a cluster, the progress line and the process's signals. */
-import type { Init, TxnRequest } from "@quorate/api/messages";
-import { NoSpaceError } from "@quorate/client";
+import { NoSpaceError, StoreError, UnknownOutcomeError } from "@quorate/client";
 import { type Cluster, methods, pause } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../command/errors.ts";
 import { stopSignal } from "../command/signals.ts";
+import { isTxnTooLarge } from "../history/history-reader.ts";
 import type { Output } from "../session/output-format.ts";
+import { errorKindOf } from "../session/session-command.ts";
+import type { Failure, TxnRequest } from "./store.ts";
 import type { Target } from "./transaction.ts";
 
 export interface WriteRun extends Pick<Target, "settled"> {
@@ -37,6 +39,7 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
         output.progress(state);
         return send(request);
       },
+      failureOf,
       pause: () => pause(cluster.platform.timers, PAUSE_MS),
       settled: run.settled,
       isStopped: () => stop.aborted,
@@ -55,6 +58,14 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
 
   output.notice(`Stopped: ${state()}. ${resumeHint}`);
   throw new CommandError("", { code: EXIT.interrupted });
+}
+
+function failureOf(error: unknown): Failure | null {
+  if (error instanceof UnknownOutcomeError) return "lost";
+  if (isTxnTooLarge(error)) return "too-large";
+  if (errorKindOf(error) === "LeaseNotFound") return "lease-ended";
+
+  return error instanceof StoreError && error.retryable ? "unavailable" : null;
 }
 
 /**
@@ -78,14 +89,14 @@ function senderTo(cluster: Cluster): Target["txn"] {
 
   return (request) => {
     const response = sent.then(() => call(request));
-    if (request.success!.length >= LARGE_OPERATIONS) sent = sent.then(nextTurn);
+    if (request.success.length >= LARGE_OPERATIONS) sent = sent.then(nextTurn);
     return response;
   };
 }
 
-function putBytesOf({ success = [] }: Init<TxnRequest>): number {
+function putBytesOf({ success }: TxnRequest): number {
   return success.reduce(
-    (sum, { requestPut }) => sum + (requestPut?.key?.length ?? 0) + (requestPut?.value?.length ?? 0),
+    (sum, { requestPut }) => sum + (requestPut?.key.length ?? 0) + (requestPut?.value.length ?? 0),
     0,
   );
 }

@@ -1,29 +1,22 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { CompareResult, ERRORS, type ErrorKind } from "@quorate/api";
+import { CompareResult } from "@quorate/api";
 import { type KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
-import { StoreError, UnknownOutcomeError } from "@quorate/client";
-import { RpcError } from "@quorate/rpc";
-import type { Row } from "../history/external-sort.ts";
-import { type Target, writeAtomically } from "./transaction.ts";
+import { failureOf, StoreFailure } from "./testing/model-store.ts";
+import { type Change, type Target, writeAtomically } from "./transaction.ts";
 import { writeChanges } from "./writer.ts";
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
 /** Returns rows with descending names, so that creation order differs from key order. */
-function rowsOf(count: number, createRevisionOf = (i: number): number => i + 1): Row[] {
+function rowsOf(count: number, createRevisionOf = (i: number): number => i + 1): Change[] {
   return Array.from({ length: count }, (_, i) => {
     const [key, value] = [Buffer.from(`k${9999 - i}`), Buffer.from(`old ${i}`)];
-    return { key, value, createRevision: createRevisionOf(i), modRevision: 0, lease: 0n, tag: "", source: 0 };
+    return { key, value, createRevision: createRevisionOf(i), modRevision: 0, lease: 0n, tag: "" };
   });
 }
 
-function refusal(kind: ErrorKind): StoreError {
-  const { code, message } = ERRORS[kind];
-  return new StoreError(message, { code: "UNKNOWN", cause: new RpcError(code, message) });
-}
-
-const lost = (): StoreError => new UnknownOutcomeError("lost", { code: "UNAVAILABLE" });
+const lost = (): Error => new StoreFailure("lost");
 
 /** A fake store that applies the transactions of a round once all of them have arrived. */
 class FakeStore implements Target {
@@ -34,6 +27,7 @@ class FakeStore implements Target {
   arrange = (round: (() => void)[]): (() => void)[] => round;
   /** Applies one transaction, or throws. */
   serve = (request: TxnRequest): TxnResponse => this.apply(request);
+  readonly failureOf = failureOf;
   isStopped = (): boolean => false;
   #revision = 1;
   #wave: (() => void)[] = [];
@@ -72,11 +66,11 @@ class FakeStore implements Target {
 
   async pause(): Promise<void> {}
 
-  settled(_row: Row, outcome: string): void {
+  settled(_row: Change, outcome: string): void {
     this.fates[outcome] = (this.fates[outcome] ?? 0) + 1;
   }
 
-  assertInOrder(rows: readonly Row[]): void {
+  assertInOrder(rows: readonly Change[]): void {
     const revisions = rows.map(({ key }) => this.keys.get(text(key))!.createRevision);
     assert.deepEqual(
       revisions,
@@ -131,9 +125,9 @@ test("size limits and expired leases affect only the keys concerned", async () =
     rows[20] = { ...rows[20]!, lease: 7n };
     rows[40] = { ...rows[40]!, value: Buffer.alloc(2000) };
     bench.serve = (request) => {
-      if (request.compare.length > operationsMax) throw refusal("TooManyOperations");
-      if (TxnRequest.encode(request).length > 1000) throw refusal("RequestTooLarge");
-      if (request.success.some(({ requestPut }) => requestPut?.lease)) throw refusal("LeaseNotFound");
+      if (request.compare.length > operationsMax) throw new StoreFailure("too-large");
+      if (TxnRequest.encode(request).length > 1000) throw new StoreFailure("too-large");
+      if (request.success.some(({ requestPut }) => requestPut?.lease)) throw new StoreFailure("lease-ended");
       return bench.apply(request);
     };
     await writeChanges(rows, bench, "creation");
@@ -142,7 +136,7 @@ test("size limits and expired leases affect only the keys concerned", async () =
 });
 
 test("a full quota, an unresponsive cluster or a stop request ends the restore with an accurate count", async () => {
-  for (const error of [refusal("NoSpace"), lost(), null]) {
+  for (const error of [new Error("no space"), lost(), null]) {
     const [bench, rows] = [new FakeStore(), rowsOf(100)];
     bench.isStopped = () => error === null && bench.keys.size >= 15;
     bench.serve = (request) => {

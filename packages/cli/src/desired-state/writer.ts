@@ -7,16 +7,14 @@
  * they were originally created together, and each transaction after the first in a round requires that its predecessor's
  * last key was created during this round. One that overtakes its predecessor fails, and is retried in the next round.
  */
-import { CompareResult, CompareTarget } from "@quorate/api";
-import type { Compare, Init } from "@quorate/api/messages";
-import { UnknownOutcomeError } from "@quorate/client";
-import { isTxnTooLarge, TXN_OPERATIONS } from "../history/history-reader.ts";
-import { errorKindOf } from "../session/session-command.ts";
+import { CompareResult, CompareTarget } from "@quorate/api/enums";
+import { type Compare, type Failure, TXN_OPERATIONS } from "./store.ts";
 import {
   ATTEMPTS_MAX,
   type Attempt,
   attempt,
   type Change,
+  isKeySpecific,
   isTransient,
   outcomeOf,
   requestBytesOf,
@@ -40,7 +38,7 @@ interface Batch {
 }
 
 /**
- * Applies `changes`, of which no two may have the same key. Rejects with StoreError on a permanent failure; the changes
+ * Applies `changes`, of which no two may have the same key. Rejects as the store does on a permanent failure; the changes
  * that were not settled may or may not have been applied then.
  */
 export async function writeChanges(changes: Iterable<Change>, target: Target, order: WriteOrder): Promise<void> {
@@ -77,17 +75,17 @@ class PipelinedWriter {
       const left = results.map((result, i) =>
         result.status === "fulfilled"
           ? this.#responded(round[i]!, result.value)
-          : this.#failed(round[i]!, result.reason, this.#isOrdered && i > 0),
+          : this.#failed(round[i]!, this.#target.failureOf(result.reason), this.#isOrdered && i > 0),
       );
 
       const errors = results.flatMap((result) => (result.status === "rejected" ? [result.reason as unknown] : []));
-      const permanent = errors.find((error) => !isTransient(error) && !isKeySpecific(error));
-      if (permanent !== undefined) throw permanent;
+      const failures = errors.map((error) => this.#target.failureOf(error));
+      if (failures.includes(null)) throw errors[failures.indexOf(null)];
 
-      const isUnanswered = errors.length === round.length && errors.every(isTransient);
+      const isUnanswered = errors.length === round.length && failures.every(isTransient);
       failedRounds = isUnanswered ? failedRounds + 1 : 0;
       if (failedRounds === ATTEMPTS_MAX) throw errors[0];
-      if (errors.some(isTransient)) await this.#target.pause();
+      if (failures.some(isTransient)) await this.#target.pause();
 
       const doneCount = left.findIndex((batches) => batches.length > 0);
       this.#roundSize = doneCount < 0 ? Math.min(2 * this.#roundSize, ROUND_TRANSACTIONS_MAX) : Math.max(1, doneCount);
@@ -121,7 +119,7 @@ class PipelinedWriter {
     return { changes, isInDoubt: false };
   }
 
-  #conditionOn(predecessor: Batch | undefined): Init<Compare> | undefined {
+  #conditionOn(predecessor: Batch | undefined): Compare | undefined {
     if (!this.#isOrdered || predecessor === undefined) return undefined;
 
     const { key } = predecessor.changes.at(-1)!;
@@ -146,20 +144,20 @@ class PipelinedWriter {
   }
 
   /** Like `#responded`, for an error. */
-  #failed(batch: Batch, error: unknown, hasPredecessor: boolean): Batch[] {
+  #failed(batch: Batch, failure: Failure | null, hasPredecessor: boolean): Batch[] {
     const { changes } = batch;
-    if (error instanceof UnknownOutcomeError) batch.isInDoubt = true;
-    if (!isKeySpecific(error)) return [batch];
+    if (failure === "lost") batch.isInDoubt = true;
+    if (!isKeySpecific(failure)) return [batch];
 
     if (changes.length > 1) {
-      if (isTxnTooLarge(error)) this.#batchSizeMax = Math.min(this.#batchSizeMax, changes.length >> 1);
+      if (failure === "too-large") this.#batchSizeMax = Math.min(this.#batchSizeMax, changes.length >> 1);
       return halvesOf(batch);
     }
 
     // As the first of a round, the transaction needs no compare on a predecessor, so it may fit the limits.
-    if (isTxnTooLarge(error) && hasPredecessor) return [batch];
+    if (failure === "too-large" && hasPredecessor) return [batch];
 
-    this.#target.settled(changes[0]!, isTxnTooLarge(error) ? "too-large" : "lease-ended");
+    this.#target.settled(changes[0]!, failure);
     return [];
   }
 }
@@ -172,9 +170,4 @@ function heldBytesOf(change: Change): number {
 function halvesOf({ changes, isInDoubt }: Batch): Batch[] {
   const middle = changes.length >> 1;
   return [changes.slice(0, middle), changes.slice(middle)].map((half) => ({ changes: half, isInDoubt }));
-}
-
-/** True if the error is caused by particular keys, so that other keys may still succeed. */
-function isKeySpecific(error: unknown): boolean {
-  return isTxnTooLarge(error) || errorKindOf(error) === "LeaseNotFound";
 }
