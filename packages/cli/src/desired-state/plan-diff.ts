@@ -1,11 +1,11 @@
 /** Prints a plan as a diff, or as a line of JSON for each key. */
 import { isUtf8 } from "node:buffer";
+import type { Plan } from "@quorate/changes";
 import { sizeText } from "@quorate/platform/formats";
 import { printable } from "@quorate/platform/terminal-text";
 import { quoted } from "../command/go-formatting.ts";
 import type { Version } from "../history/external-sort.ts";
 import { batchesOf, bytesJson, counted, displayText, type Output } from "../session/output-format.ts";
-import type { Plan } from "./plan.ts";
 
 export interface DiffOptions {
   /** If true, no key and no part of a text is left out. */

@@ -4,6 +4,8 @@
  *     desired state ──┐
  *     current keys ───┴─▶ plan ─▶ diff ─▶ question ─▶ one transaction, or several ─▶ the command that takes it back
  */
+
+import { guardOf, Plan, PlanGuard, Tallies, type WriteOutcome } from "@quorate/changes";
 import { CompactedError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { printable } from "@quorate/platform/terminal-text";
@@ -19,12 +21,8 @@ import type { Session } from "../session/session.ts";
 import { errorKindOf } from "../session/session-command.ts";
 import { ALLOW_INCOMPLETE_FLAG, failIfInDoubt, refuseIfInDoubt } from "./doubts.ts";
 import { refuseKubernetesObject, refuseKubernetesPrefix } from "./kubernetes-guard.ts";
-import { Plan } from "./plan.ts";
 import { showDiff } from "./plan-diff.ts";
-import { PlanGuard } from "./plan-guard.ts";
 import { ALL_KEYS_FLAG, isOpenEnded, placeText } from "./prefix-operand.ts";
-import { Tallies } from "./tallies.ts";
-import { guardOf, type WriteOutcome } from "./transaction.ts";
 import { undoCommand, undoLines } from "./undo-command.ts";
 import { runWrites, type WriteRun } from "./write-run.ts";
 

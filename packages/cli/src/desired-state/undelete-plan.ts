@@ -15,6 +15,7 @@
 import { isOneWriteLease } from "@quorate/api";
 import type { Stamp } from "@quorate/api/messages";
 import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
+import { type Change, Tallies } from "@quorate/changes";
 import { methods } from "@quorate/client/cluster";
 import { isWaiterKey } from "@quorate/client/wait-queue";
 import type { KeyRange } from "../command/input-parsing.ts";
@@ -28,8 +29,6 @@ import { hidesChanges, type VisitPast, visitPast } from "../history/past-revisio
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "../history/time-range.ts";
 import { counted, type Output } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
-import { Tallies } from "./tallies.ts";
-import type { Change } from "./transaction.ts";
 
 /** The values of --leased. That flag decides whether deleted keys that had a lease are restored. */
 export const LEASED = ["none", "living", "all"] as const;

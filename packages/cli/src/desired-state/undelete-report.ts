@@ -1,4 +1,6 @@
 /** Prints the plan and the result of `quorate undelete`, as text or as JSON. */
+
+import type { Tallies } from "@quorate/changes";
 import { rootOf } from "@quorate/kubernetes/recovery/storage-keys";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { printable } from "@quorate/platform/terminal-text";
@@ -20,7 +22,6 @@ import {
 } from "../session/output-format.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
 import { showCreations } from "./plan-diff.ts";
-import type { Tallies } from "./tallies.ts";
 import { type KeyOutcome, keysToRestore, type Plan } from "./undelete-plan.ts";
 import { undoLines } from "./undo-command.ts";
 

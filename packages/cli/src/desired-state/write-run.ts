@@ -1,4 +1,6 @@
 /** Connects the writer with a cluster, the progress line and the process's signals. */
+
+import type { Failure, Target, TxnRequest } from "@quorate/changes";
 import { NoSpaceError, StoreError, UnknownOutcomeError } from "@quorate/client";
 import { type Cluster, methods, pause } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../command/errors.ts";
@@ -6,8 +8,6 @@ import { stopSignal } from "../command/signals.ts";
 import { isTxnTooLarge } from "../history/history-reader.ts";
 import type { Output } from "../session/output-format.ts";
 import { errorKindOf } from "../session/session-command.ts";
-import type { Failure, TxnRequest } from "./store.ts";
-import type { Target } from "./transaction.ts";
 
 export interface WriteRun extends Pick<Target, "settled"> {
   readonly cluster: Cluster;

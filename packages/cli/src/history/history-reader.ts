@@ -5,6 +5,7 @@
  * Three features need Quorate's own gRPC service quorate.History: revision metadata, finding the revision at a given
  * time, and listing a key's versions. etcd lacks that service, but supports everything else here.
  */
+
 import { statSync } from "node:fs";
 import {
   type KeyValue,
@@ -18,6 +19,7 @@ import {
   VersionsRequest,
   VersionsResponse,
 } from "@quorate/api/messages";
+import { TXN_OPERATIONS } from "@quorate/changes";
 import { CompactedError, StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { RangeReader } from "@quorate/client/range-reader";
@@ -51,8 +53,6 @@ const STAMPS = ownMethod("History/Stamps", StampsRequest, StampsResponse);
 const MOMENT = ownMethod("History/Moment", MomentRequest, MomentResponse);
 const VERSIONS = ownMethod("History/Versions", VersionsRequest, VersionsResponse);
 
-/** etcd's default for --max-txn-ops. */
-export const TXN_OPERATIONS = 128;
 /** Reads are batched into one transaction until the response reaches about this size. */
 const RESPONSE_BYTES = 1024 * 1024;
 

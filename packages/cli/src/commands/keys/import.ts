@@ -1,12 +1,12 @@
 /** `quorate import PREFIX FILE`: makes a file (file-state.ts) the desired state (reconcile.ts). */
 import { createReadStream } from "node:fs";
+import type { Plan } from "@quorate/changes";
 import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { bytesOf, rangeOfPrefix } from "../../command/input-parsing.ts";
 import { FileState } from "../../desired-state/file-state.ts";
 import { FORMAT_FLAG, typedFormat } from "../../desired-state/format-flag.ts";
 import { limitHeapGrowth } from "../../desired-state/heap-growth.ts";
-import type { Plan } from "../../desired-state/plan.ts";
 import { placeText, prefixAndPathOf } from "../../desired-state/prefix-operand.ts";
 import { checkPlanFlags, PLAN_FLAGS, reconcile } from "../../desired-state/reconcile.ts";
 import { withHistoryReader } from "../../history/history-reader.ts";

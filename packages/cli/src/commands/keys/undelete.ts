@@ -1,7 +1,9 @@
 /**
  * `quorate undelete PREFIX --since …`: builds a plan (undelete-plan.ts), prints it (undelete-report.ts), asks for
- * confirmation, and applies it (desired-state/writer.ts). With `-w yaml` it is kubernetes/undelete-objects.ts.
+ * confirmation, and applies it (packages/changes). With `-w yaml` it is kubernetes/undelete-objects.ts.
  */
+
+import { Tallies, type WriteOutcome, writeChanges } from "@quorate/changes";
 import { CompactedError } from "@quorate/client";
 import { latin1Text } from "@quorate/platform/bytes";
 import { CONFIRMATION_FLAGS, confirmPlan } from "../../command/confirmation.ts";
@@ -11,8 +13,6 @@ import { rangeOfPrefix } from "../../command/input-parsing.ts";
 import { ALLOW_INCOMPLETE_FLAG, acceptsDoubts, failIfInDoubt, refuseIfInDoubt } from "../../desired-state/doubts.ts";
 import { isKubernetesObject } from "../../desired-state/kubernetes-guard.ts";
 import { ALL_KEYS_FLAG, placeText, prefixOf } from "../../desired-state/prefix-operand.ts";
-import { Tallies } from "../../desired-state/tallies.ts";
-import type { WriteOutcome } from "../../desired-state/transaction.ts";
 import {
   type KeyOutcome,
   keysToRestore,
@@ -36,7 +36,6 @@ import {
 } from "../../desired-state/undelete-report.ts";
 import { commonLevel, undoCommand, undoLines } from "../../desired-state/undo-command.ts";
 import { runWrites, type WriteRun } from "../../desired-state/write-run.ts";
-import { writeChanges } from "../../desired-state/writer.ts";
 import { noticeUnusedSource, SOURCE_FLAGS } from "../../history/backup-selection.ts";
 import { type HistoryReader, retryIfCompacted, withHistoryReader } from "../../history/history-reader.ts";
 import { LaterDeletions } from "../../history/later-deletions.ts";
