@@ -9,3 +9,6 @@ export {
   setTimeout,
   simulatedWallMs,
 } from "./timers.ts";
+
+// Safari lacks this symbol. The bundler's translation of `using` looks for the registered one.
+(Symbol as { dispose?: symbol }).dispose ??= Symbol.for("Symbol.dispose");

@@ -14,6 +14,7 @@ import { history } from "../../../packages/cli/src/commands/keys/history.ts";
 import { ls } from "../../../packages/cli/src/commands/keys/ls.ts";
 import { revert } from "../../../packages/cli/src/commands/keys/revert.ts";
 import { undelete } from "../../../packages/cli/src/commands/keys/undelete.ts";
+import { ctlDialect } from "../../../packages/cli/src/session/ctl-dialect.ts";
 import { SHARED_FLAGS } from "../../../packages/cli/src/session/global-flags.ts";
 import { type CommandIo, outputOf } from "../../../packages/cli/src/session/session.ts";
 import { type CtlCommand, inSession } from "../../../packages/cli/src/session/session-command.ts";

@@ -1,7 +1,10 @@
 /** The parts of the dialects of etcdctl, etcdutl and etcd's gateway that are the same in all three. */
+import { columnWidths, tableLines } from "@quorate/platform/table";
 import type { Dialect, Place } from "./command.ts";
 import { CommandError, EXIT, UsageError } from "./errors.ts";
 import type { Flag } from "./flags.ts";
+
+const COMMAND_WIDTH_MIN = 11;
 
 interface GoWording extends Pick<Dialect, "commandHelp" | "groupHelp"> {
   /** Returns the part of a help page that is printed for an unknown help topic. Default: all of it. */
@@ -42,22 +45,21 @@ export function goDialect(wording: GoWording): Dialect {
 
 /** Formats the command list of a help page: one line per command, sorted by name. */
 export function commandList(commands: readonly { readonly name: string; readonly summary: string }[]): string {
-  const width = Math.max(11, ...commands.map(({ name }) => name.length));
-  return [...commands]
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map(({ name, summary }) => `  ${name.padEnd(width)} ${summary}\n`)
-    .join("");
+  const rows = commands.toSorted(byName).map(({ name, summary }) => [name, summary]);
+  return `${tableLines(rows, { widths: columnWidths(rows, [COMMAND_WIDTH_MIN]), gap: " ", left: "  " }).join("\n")}\n`;
 }
 
 /** Formats flags for a help page: one line per flag, sorted by name, in aligned columns. */
 export function flagUsages(flags: readonly Flag[]): string {
-  const sorted = [...flags].sort((a, b) => (a.name < b.name ? -1 : 1));
-  const heads = sorted.map((flag) => {
+  const rows = flags.toSorted(byName).map((flag) => {
     const short = flag.short === undefined ? "    " : `-${flag.short}, `;
-    return `  ${short}--${flag.name}${flag.type === "bool" ? "" : ` ${flag.type}`}`;
+    return [`${short}--${flag.name}${flag.type === "bool" ? "" : ` ${flag.type}`}`, `${flag.help}${defaultText(flag)}`];
   });
-  const width = Math.max(...heads.map((head) => head.length)) + 3;
-  return sorted.map((flag, i) => `${heads[i]!.padEnd(width)}${flag.help}${defaultText(flag)}\n`).join("");
+  return `${tableLines(rows, { gap: "   ", left: "  " }).join("\n")}\n`;
+}
+
+function byName(a: { readonly name: string }, b: { readonly name: string }): number {
+  return a.name < b.name ? -1 : 1;
 }
 
 function defaultText({ type, default: value = "" }: Flag): string {

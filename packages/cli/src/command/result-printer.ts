@@ -1,5 +1,7 @@
 /** Prints command results in the format that --write-out selects. */
+
 import type { KeyValue, MessageType, ResponseHeader } from "@quorate/api/messages";
+import { columnWidths, tableLines } from "@quorate/platform/table";
 import { CommandError, EXIT } from "./errors.ts";
 import { messageJson, quoted } from "./go-formatting.ts";
 
@@ -131,14 +133,12 @@ function hexText(bytes: Uint8Array): string {
 
 /** Formats a table like etcd 3.7: headings are centered, and cells are right-aligned. */
 function tableOf(headings: readonly string[], rows: readonly (readonly string[])[]): string {
-  const widths = headings.map((heading, i) => Math.max(heading.length, ...rows.map((row) => row[i]!.length)) + 2);
+  const widths = columnWidths([headings, ...rows]);
   const rule = (left: string, middle: string, right: string): string =>
-    `${left}${widths.map((width) => "─".repeat(width)).join(middle)}${right}\n`;
-  const line = (texts: readonly string[]): string => `│${texts.join("│")}│\n`;
-  const centered = headings.map((heading, i) => {
-    const left = Math.floor((widths[i]! - heading.length) / 2);
-    return `${" ".repeat(left)}${heading.toUpperCase()}`.padEnd(widths[i]!);
-  });
-  const body = rows.map((row) => line(row.map((cell, i) => `${cell} `.padStart(widths[i]!))));
-  return rule("┌", "┬", "┐") + line(centered) + rule("├", "┼", "┤") + body.join("") + rule("└", "┴", "┘");
+    left + widths.map((width) => "─".repeat(width + 2)).join(middle) + right;
+
+  const frame = { widths, left: "│ ", gap: " │ ", right: " │" };
+  const head = tableLines([headings.map((heading) => heading.toUpperCase())], { ...frame, align: () => "center" });
+  const body = tableLines(rows, { ...frame, align: () => "right" });
+  return `${[rule("┌", "┬", "┐"), ...head, rule("├", "┼", "┤"), ...body, rule("└", "┴", "┘")].join("\n")}\n`;
 }

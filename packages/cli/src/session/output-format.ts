@@ -4,6 +4,7 @@ import { isUtf8 } from "node:buffer";
 import type { Stamp } from "@quorate/api/messages";
 import { checkMemory } from "@quorate/host/system/memory-check";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
+import { columnWidths, tableLines } from "@quorate/platform/table";
 import { printable } from "@quorate/platform/terminal-text";
 import { losslessText, quoted } from "../command/go-formatting.ts";
 import type { CommandIo } from "./session.ts";
@@ -164,7 +165,7 @@ export class Output {
 
 /** Escapes the cells, and formats them as left-aligned columns of any width. */
 export function alignedLines(rows: readonly (readonly string[])[]): string[] {
-  return new Columns(null, Infinity).lines(rows.map((row) => row.map(printable)));
+  return tableLines(rows.map((row) => row.map(printable)));
 }
 
 const BATCH_ROWS = 100;
@@ -184,7 +185,7 @@ export function* batchesOf<Row>(rows: Iterable<Row>): Generator<Row[]> {
 export class Columns {
   #headings: readonly string[] | null;
   readonly #widthMax: number;
-  readonly #widths: number[] = [];
+  #widths: readonly number[] = [];
 
   /** A cell that is wider than `widthMax` shifts the rest of its own row, but does not widen the column. */
   constructor(headings: readonly string[] | null, widthMax = 64) {
@@ -197,16 +198,7 @@ export class Columns {
     if (rows.length === 0) return [];
     const all = this.#headings === null ? rows : [this.#headings, ...rows];
     this.#headings = null;
-    for (const row of all) {
-      for (const [i, { length }] of row.entries()) {
-        this.#widths[i] = Math.max(this.#widths[i] ?? 0, Math.min(length, this.#widthMax));
-      }
-    }
-    return all.map((row) =>
-      row
-        .map((cell, i) => cell.padEnd(this.#widths[i]!))
-        .join("  ")
-        .trimEnd(),
-    );
+    this.#widths = columnWidths(all, this.#widths).map((width) => Math.min(width, this.#widthMax));
+    return tableLines(all, { widths: this.#widths });
   }
 }

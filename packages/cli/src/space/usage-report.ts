@@ -2,6 +2,7 @@
 
 import type { PrefixSpace, SpaceByPrefixResponse, SpaceUsageResponse } from "@quorate/api/messages";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
+import { tableLines } from "@quorate/platform/table";
 import { quoted } from "../command/go-formatting.ts";
 import { escapeForTerminal } from "../command/terminal.ts";
 import type { Voter } from "./member-usage.ts";
@@ -48,8 +49,8 @@ export function tableText({ total, parts }: Pick<SpaceByPrefixResponse, "total" 
     ) as Figures;
     if (rest.liveBytes + rest.historyBytes > 0) rows.push([...cellsOf(rest), "  (others)"]);
   }
-  const widths = HEADINGS.map((_, i) => Math.max(...rows.map((row) => row[i]!.length)));
-  return rows.map((row) => `${row.map((cell, i) => cell.padStart(widths[i] ?? 0)).join("  ")}\n`).join("");
+  const lines = tableLines(rows, { align: (column) => (column < HEADINGS.length ? "right" : "left") });
+  return `${lines.join("\n")}\n`;
 }
 
 export function reportJson({ header, usage, total, parts, sinceRevision, sinceMs }: SpaceByPrefixResponse): object {

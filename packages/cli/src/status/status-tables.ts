@@ -21,8 +21,8 @@ import {
 } from "@quorate/health";
 import { sizeText } from "@quorate/platform/formats";
 import { printable, wrapped } from "@quorate/platform/terminal-text";
-import { borderedTable, fittedTable } from "../command/table-layout.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
+import { borderedTable, fittedTable } from "./table-layout.ts";
 
 const COLUMNS = [
   "NAME",

@@ -11,6 +11,7 @@ import {
   usageIdOf,
 } from "@quorate/api/messages";
 import { durationText, localTimeText, sizeText } from "@quorate/platform/formats";
+import { columnWidths, tableLines } from "@quorate/platform/table";
 import { printable } from "@quorate/platform/terminal-text";
 import type { TrafficReports } from "./traffic-collector.ts";
 
@@ -134,18 +135,19 @@ const CUT_WIDTH_MIN = 15;
  * numbers.
  */
 function aligned(lines: readonly (readonly string[])[], textCount: number, columns: number): string[] {
-  const widths = lines[0]!.map((_, i) => Math.max(...lines.map((cells) => cells[i]!.length)));
+  const widths = columnWidths(lines);
   while (widths.reduce((sum, width) => sum + width + 2, -2) > columns) {
     const widest = Math.max(...widths.slice(0, textCount));
     if (widest <= CUT_WIDTH_MIN) break;
     widths[widths.indexOf(widest)]!--;
   }
-  const fitted = (cell: string, i: number): string => {
-    const width = widths[i]!;
-    if (i >= textCount) return cell.padStart(width);
-    return cell.length > width ? `${cell.slice(0, width - 1)}…` : cell.padEnd(width);
-  };
-  return lines.map((cells) => cells.map(fitted).join("  "));
+
+  const cut = (cell: string, i: number): string =>
+    cell.length > widths[i]! ? `${cell.slice(0, widths[i]! - 1)}…` : cell;
+  return tableLines(
+    lines.map((cells) => cells.map(cut)),
+    { widths, align: (i) => (i < textCount ? "left" : "right") },
+  );
 }
 
 function figureText(figure: keyof UsageFigures, amount: number): string {

@@ -2,6 +2,7 @@
  * What `quorate serve` shows on a terminal in place of its JSON log: the progress of the start, a greeting, and warnings
  * in plain text.
  */
+
 import { resolve } from "node:path";
 import { shellQuote } from "@quorate/health";
 import type { Config } from "@quorate/host/config/config";
@@ -10,6 +11,7 @@ import { entryText, parseLogLine, ReadableWarnings } from "@quorate/host/log/rea
 import { type ZapLevel, ZapLog } from "@quorate/host/log/zap-log";
 import { isTls, type ServiceUrl, VERSIONS } from "@quorate/membership";
 import type { Clock } from "@quorate/platform";
+import { tableLines } from "@quorate/platform/table";
 import { lineWidth, printable, wrapped } from "@quorate/platform/terminal-text";
 
 /** The messages of the level "info" that somebody may be waiting for. */
@@ -71,7 +73,10 @@ export class TerminalOutput {
       "",
       ...wrapped(`Quorate ${VERSIONS.own} is ready to serve client requests.`, width),
       "",
-      ...facts.map(([name, value]) => `  ${name!.padEnd(9)} ${printable(value!)}`),
+      ...tableLines(
+        facts.map((fact) => fact.map(printable)),
+        { widths: [8], left: "  " },
+      ),
       "",
       "Try this in another terminal:",
       `  ${printable(`${program} ${commandFor(member, endpoint, address)}`)}`,

@@ -1,4 +1,5 @@
 /** Lays out the tables of `quorate cluster status`: with every column for a pipe, or within the width of a terminal. */
+import { columnWidths, tableLines } from "@quorate/platform/table";
 import { printable, wrapped } from "@quorate/platform/terminal-text";
 
 type Row = readonly string[];
@@ -26,28 +27,24 @@ const GAP = "  ";
 /** Renders a table with a border like that of etcdctl 3.6 and earlier. Each column is as wide as its widest cell. */
 export function borderedTable(columns: Row, unescaped: readonly Row[]): string {
   const rows = unescaped.map((row) => row.map(printable));
-  const widths = widthsOf(columns, rows);
+  const widths = columnWidths([columns, ...rows]);
   const rule = `+${widths.map((width) => "-".repeat(width + 2)).join("+")}+`;
-  const line = (cells: Row): string => `|${cells.map((cell, i) => ` ${cell.padEnd(widths[i]!)} `).join("|")}|`;
-  return [rule, line(columns), rule, ...rows.map(line), rule].join("\n");
+  const [head, ...body] = tableLines([columns, ...rows], { widths, left: "| ", gap: " | ", right: " |" });
+  return [rule, head, rule, ...body, rule].join("\n");
 }
 
 /** Renders a table without a border, with the columns that fit into `width`. */
 export function fittedTable(columns: Row, unescaped: readonly Row[], width: number): string {
   const rows = unescaped.map((row) => row.map(printable));
-  const widths = widthsOf(columns, rows);
+  const widths = columnWidths([columns, ...rows]);
   let shown = [...columns.keys()].filter((i) => !REMARKS.includes(columns[i]!));
   const totalWidth = (): number => shown.reduce((sum, i) => sum + widths[i]! + GAP.length, -GAP.length);
   for (const column of EXPENDABLE) if (totalWidth() > width) shown = shown.filter((i) => columns[i] !== column);
-  const line = (cells: Row): string =>
-    shown
-      .map((i) => cells[i]!.padEnd(widths[i]!))
-      .join(GAP)
-      .trimEnd();
-  const remarkOf = (row: Row): string => row.filter((_cell, i) => REMARKS.includes(columns[i]!)).join(" ");
-  return [line(columns), ...rows.flatMap((row) => [line(row), ...wrapped(remarkOf(row), width, GAP)])].join("\n");
-}
 
-function widthsOf(columns: Row, rows: readonly Row[]): number[] {
-  return columns.map((column, i) => Math.max(column.length, ...rows.map((row) => row[i]!.length)));
+  const [head, ...body] = tableLines(
+    [columns, ...rows].map((row) => shown.map((i) => row[i]!)),
+    { gap: GAP },
+  );
+  const remarkOf = (row: Row): string => row.filter((_cell, i) => REMARKS.includes(columns[i]!)).join(" ");
+  return [head, ...rows.flatMap((row, i) => [body[i], ...wrapped(remarkOf(row), width, GAP)])].join("\n");
 }
