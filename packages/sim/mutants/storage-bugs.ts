@@ -97,7 +97,7 @@ export const STORAGE: readonly KnownBug[] = [
     losesData: false,
     edits: [
       {
-        file: BACKEND,
+        file: "mvcc/src/backend/merging-visitor.ts",
         find: "if (!recordBuffer.firstUnflushed(this.#limit)) this.startMemoryPhase();",
         put: "this.startMemoryPhase();",
       },

@@ -19,13 +19,13 @@
  */
 
 import { assert, copyBytes } from "@quorate/platform";
-import { CompactedRevisionList } from "./compacted-revision-list.ts";
-import { type BufferVisitor, RecordBuffer } from "./record-buffer.ts";
+import { DropQueue } from "./drop-queue.ts";
+import { MergingVisitor } from "./merging-visitor.ts";
+import { RecordBuffer } from "./record-buffer.ts";
 import { readBigEndian64, writeBigEndian64 } from "./revision-key.ts";
 import { RevisionMetadataTable } from "./revision-metadata.ts";
 import {
   type DeletedKeys,
-  type RecordHead,
   RecordSpan,
   type RecordVisitor,
   type Storage,
@@ -37,7 +37,7 @@ import {
   TableKeySizeError,
   type UnreadableDrop,
 } from "./storage.ts";
-import { TableChanges } from "./table-changes.ts";
+import { TableQueue } from "./table-queue.ts";
 
 export interface BackendOptions {
   storage: Storage;
@@ -72,15 +72,8 @@ export class Backend {
   readonly #reserved = new RecordSpan();
   readonly #merging: MergingVisitor;
 
-  readonly #openChanges = new TableChanges();
-  #sealedChanges = new TableChanges();
-  /**
-   * The records that compaction has dropped since the last flush began. The first #sealedDrops records in the list
-   * belong to fully applied Raft entries.
-   */
-  #drops = new CompactedRevisionList();
-  #sealedDrops = 0;
-  readonly #unreadableDrops: UnreadableDrop[] = [];
+  readonly #tables = new TableQueue();
+  readonly #drops = new DropQueue();
   #recordCount = 0;
   #writtenRecords = 0;
   #sealedRecordCount = 0;
@@ -97,8 +90,6 @@ export class Backend {
   #flushedTerm: number;
 
   #isFlushing = false;
-  #flushingDrops = new CompactedRevisionList();
-  #flushingChanges = new TableChanges();
   #flushingRecordCount = 0;
   #hasFailed = false;
   #isScanning = false;
@@ -111,7 +102,7 @@ export class Backend {
       options.cacheBytes ?? DEFAULT_CACHE_BYTES,
     );
     this.#copiedTombstoneBytesMax = options.copiedTombstoneBytes ?? DEFAULT_COPIED_TOMBSTONE_BYTES;
-    this.#merging = new MergingVisitor(this);
+    this.#merging = new MergingVisitor(this.#drops);
     this.#flushedIndex = this.#storedNumber(CONSISTENT_INDEX);
     this.#flushedTerm = this.#storedNumber(TERM);
     this.#appliedIndex = this.#flushedIndex;
@@ -152,7 +143,7 @@ export class Backend {
 
   /** The number of compacted records whose removal is not yet durable. Their disk space cannot be reclaimed before. */
   get unflushedDrops(): number {
-    return this.#drops.length + this.#flushingDrops.length + this.#unreadableDrops.length;
+    return this.#drops.count;
   }
 
   /** The number of records added since the backend was created. */
@@ -165,24 +156,18 @@ export class Backend {
    * from storage.
    */
   get pendingDrops(): number {
-    return this.#drops.length;
+    return this.#drops.waitingCount;
   }
 
   /** The number of table changes that are not yet durable. */
   get unflushedChanges(): number {
-    return this.#openChanges.count + this.#sealedChanges.count + this.#flushingChanges.count;
+    return this.#tables.count;
   }
 
   /** The memory used by all changes that are not yet durable, in bytes. */
   get unflushedBytes(): number {
-    return (
-      this.#recordBuffer.endPosition -
-      this.#recordBuffer.flushedPosition +
-      this.unflushedDrops * DROP_BYTES +
-      this.#openChanges.sizeBytes +
-      this.#sealedChanges.sizeBytes +
-      this.#flushingChanges.sizeBytes
-    );
+    const recordBytes = this.#recordBuffer.endPosition - this.#recordBuffer.flushedPosition;
+    return recordBytes + this.#drops.sizeBytes + this.#tables.sizeBytes;
   }
 
   /** What those changes will add to storage, uncompressed. Unlike {@link unflushedBytes}, it has the keys of runs. */
@@ -265,7 +250,7 @@ export class Backend {
    */
   dropUnreadable(drop: UnreadableDrop): void {
     assert(!this.isTxnOpen && !this.#isScanning, "unreadable records are dropped between entries");
-    this.#unreadableDrops.push(drop);
+    this.#drops.addUnreadable(drop);
   }
 
   /**
@@ -274,12 +259,13 @@ export class Backend {
    */
   put(table: Table, key: Uint8Array, value: Uint8Array | null): void {
     if (key.length === 0 || key.length > TABLE_KEY_BYTES_MAX) throw new TableKeySizeError(table, key.length);
-    this.#openChanges.put(table, key, value);
+    this.#tables.open.put(table, key, value);
   }
 
   /** Returns the table changes since the last call of {@link applied}, or null if there are none. */
   openChanges(): readonly TableChange[] | null {
-    return this.#openChanges.count === 0 ? null : [...this.#openChanges];
+    const { open } = this.#tables;
+    return open.count === 0 ? null : [...open];
   }
 
   /**
@@ -296,11 +282,8 @@ export class Backend {
     this.#sealedPosition = this.#recordBuffer.endPosition;
     this.#sealedRecordCount = this.#recordCount;
     this.#runBytes.sealed = this.#runBytes.added;
-    this.#sealedDrops = this.#drops.length;
-    if (this.#openChanges.count === 0) return;
-
-    this.#sealedChanges.addAll(this.#openChanges);
-    this.#openChanges.clear();
+    this.#drops.seal();
+    this.#tables.seal();
   }
 
   /**
@@ -352,7 +335,7 @@ export class Backend {
 
   /** True if a compaction dropped the record. Storage may still contain it, but scans must skip it. */
   isDropped(main: number, sub: number, isTombstone: boolean): boolean {
-    return this.#drops.has(main, sub, isTombstone) || this.#flushingDrops.has(main, sub, isTombstone);
+    return this.#drops.has(main, sub, isTombstone);
   }
 
   /**
@@ -379,37 +362,30 @@ export class Backend {
     const term = this.#appliedTerm;
     const position = this.#sealedPosition;
     const runBytes = this.#runBytes.sealed;
-    const changes = this.#sealedChanges;
+    const changes = this.#tables.beginFlush();
     this.revisionMetadata.takeChanges((key, value) => changes.put("stamps", key, value));
-    const unreadableDrops = this.#unreadableDrops.splice(0);
-    const hasDrops = this.#sealedDrops > 0 || unreadableDrops.length > 0;
     // If nothing changed, the batch stays empty and storage completes it without disk I/O.
-    if (this.#sealedRecordCount > 0 || hasDrops || changes.count > 0 || this.#isAppliedAhead()) {
+    if (this.#sealedRecordCount > 0 || this.#drops.hasSealed || changes.count > 0 || this.#isAppliedAhead()) {
       changes.put("meta", CONSISTENT_INDEX, bigEndian64(index));
       if (term > 0) changes.put("meta", TERM, bigEndian64(term));
     }
 
-    this.#flushingDrops = this.#takeSealedDrops();
-    this.#flushingChanges = changes;
     this.#flushingRecordCount = this.#sealedRecordCount;
     this.#copiedTombstoneBytes = 0;
     this.#recordCount -= this.#sealedRecordCount;
     this.#sealedRecordCount = 0;
-    this.#sealedChanges = new TableChanges();
 
     const batch = {
       regions: this.#recordBuffer.regionsBefore(position),
       recordCount: this.#flushingRecordCount,
       deletedKeys: this.#recordBuffer.unflushedKeys,
-      drops: this.#flushingDrops.toPairs(),
-      unreadableDrops,
+      ...this.#drops.beginFlush(),
       changes,
     };
     this.storage.commit(batch, (error) => {
       this.#isFlushing = false;
       if (error instanceof StorageFullError) {
-        this.#unreadableDrops.unshift(...unreadableDrops);
-        this.#requeueBatch(changes);
+        this.#requeueBatch();
         done(error);
         return;
       }
@@ -424,61 +400,38 @@ export class Backend {
       this.#runBytes.flushed = runBytes;
       this.#flushedIndex = index;
       this.#flushedTerm = term;
-      this.#clearBatch();
+      this.#flushingRecordCount = 0;
+      this.#drops.flushed();
+      this.#tables.flushed();
       done(null);
     });
   }
 
   /** Returns everything up to the last `applied` call that is not durable, even if its flush is running or has failed. */
   unflushedBatch(): StorageBatch {
-    const changes = new TableChanges();
-    changes.addAll(this.#flushingChanges);
-    changes.addAll(this.#sealedChanges);
+    const changes = this.#tables.unflushed();
     changes.put("meta", CONSISTENT_INDEX, bigEndian64(this.#appliedIndex));
     changes.put("meta", TERM, bigEndian64(this.#appliedTerm));
-    const drops = new CompactedRevisionList();
-    for (const each of [this.#flushingDrops, this.#drops]) drops.append(each);
     return {
       regions: this.#recordBuffer.regionsBefore(this.#sealedPosition),
       recordCount: this.#flushingRecordCount + this.#sealedRecordCount,
       deletedKeys: this.#recordBuffer.unflushedKeys,
-      drops: drops.toPairs().subarray(0, 2 * (this.#flushingDrops.length + this.#sealedDrops)),
+      drops: this.#drops.unflushed(),
       changes,
     };
   }
 
-  /**
-   * Puts the batch that could not be flushed back in the flush queue, ahead of all newer changes. `changes` are that
-   * batch's table changes.
-   */
-  #requeueBatch(changes: TableChanges): void {
-    changes.addAll(this.#sealedChanges);
-    this.#sealedChanges = changes;
-    this.#sealedDrops += this.#flushingDrops.length;
-    this.#flushingDrops.append(this.#drops);
-    this.#drops = this.#flushingDrops;
+  /** Puts the batch that could not be flushed back in the flush queue, ahead of all newer changes. */
+  #requeueBatch(): void {
+    this.#tables.requeue();
+    this.#drops.requeue();
     this.#recordCount += this.#flushingRecordCount;
     this.#sealedRecordCount += this.#flushingRecordCount;
-    this.#clearBatch();
-  }
-
-  #clearBatch(): void {
-    this.#flushingDrops = new CompactedRevisionList();
-    this.#flushingChanges = new TableChanges();
     this.#flushingRecordCount = 0;
   }
 
   #isAppliedAhead(): boolean {
     return this.#appliedIndex !== this.#flushedIndex || this.#appliedTerm !== this.#flushedTerm;
-  }
-
-  #takeSealedDrops(): CompactedRevisionList {
-    const count = this.#sealedDrops;
-    this.#sealedDrops = 0;
-    if (count < this.#drops.length) return this.#drops.takeFirst(count);
-    const all = this.#drops;
-    this.#drops = new CompactedRevisionList();
-    return all;
   }
 
   #storedNumber(key: Uint8Array): number {
@@ -492,70 +445,6 @@ export class Backend {
 }
 
 const EMPTY_BATCH: StorageBatch = { regions: [], recordCount: 0, drops: new Float64Array(0), changes: [] };
-
-/** The memory that one dropped revision takes in a batch, in bytes. */
-const DROP_BYTES = 16;
-
-/**
- * A record visitor that combines the records in storage and the unflushed records in memory into one scan. A record
- * that is being flushed may be in both places. To avoid visiting it twice, the scan of storage stops before the first
- * unflushed record.
- */
-class MergingVisitor implements RecordVisitor, BufferVisitor {
-  readonly #backend: Backend;
-  #visitor: RecordVisitor | null = null;
-  #limit = { main: Number.POSITIVE_INFINITY, sub: 0 };
-  /** True once the caller's visitor has stopped the scan. */
-  isEnded = false;
-  visitHead: RecordVisitor["visitHead"];
-
-  constructor(backend: Backend) {
-    this.#backend = backend;
-  }
-
-  begin(visitor: RecordVisitor, recordBuffer: RecordBuffer): void {
-    this.#visitor = visitor;
-    this.isEnded = false;
-    this.visitHead = visitor.visitHead === undefined ? undefined : this.#forwardHead;
-    if (!recordBuffer.firstUnflushed(this.#limit)) this.startMemoryPhase();
-  }
-
-  /**
-   * Switches the scan from storage to the in-memory records, by removing the upper revision bound that applied to
-   * storage.
-   */
-  startMemoryPhase(): void {
-    this.#limit.main = Number.POSITIVE_INFINITY;
-    this.#limit.sub = 0;
-  }
-
-  end(): void {
-    this.#visitor = null;
-  }
-
-  #isBeyondLimit(main: number, sub: number): boolean {
-    return main > this.#limit.main || (main === this.#limit.main && sub >= this.#limit.sub);
-  }
-
-  visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
-    if (this.#isBeyondLimit(main, sub)) return false;
-    if (this.#backend.isDropped(main, sub, isTombstone)) return true;
-    if (this.#visitor!.visit(main, sub, isTombstone, bytes, start, end)) return true;
-    this.isEnded = true;
-    return false;
-  }
-
-  isTombstoneDropped(main: number, sub: number): boolean {
-    return this.#backend.isDropped(main, sub, true);
-  }
-
-  #forwardHead(main: number, sub: number, head: RecordHead): boolean {
-    if (this.#isBeyondLimit(main, sub)) return false;
-    if (this.#backend.isDropped(main, sub, false)) return true;
-    this.isEnded = !this.#visitor!.visitHead!(main, sub, head);
-    return !this.isEnded;
-  }
-}
 
 function bigEndian64(value: number): Uint8Array {
   const bytes = new Uint8Array(8);
