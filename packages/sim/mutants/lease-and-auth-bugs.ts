@@ -9,7 +9,7 @@ const LEASE_SERVICE = "member/src/services/lease/lease.ts";
 const LOCK_QUEUE = "member/src/services/locks/lock-queue.ts";
 const APPLIER = "member/src/state-machine/applier.ts";
 const PROPOSALS = "member/src/proposals/proposals.ts";
-const MEMBER = "member/src/member.ts";
+const EVENT_ROUTING = "member/src/event-routing.ts";
 const AUTH_STORE = "auth/src/auth-store.ts";
 
 const ROUND_BEFORE_RENEWAL = "member.state.lessor.exists(this.#id) && member.leaderLease.mayRenew()";
@@ -158,9 +158,9 @@ const EXPIRY: readonly KnownBug[] = [
         put: "call === null ? (this.isReplaced ? null : MEMBER_ITSELF) :",
       },
       {
-        file: MEMBER,
+        file: EVENT_ROUTING,
         find: "this.#dropCredentials(null);",
-        put: "this.#dropCredentials(null); this.options.tokens.loggedIn = () => {};",
+        put: "this.#dropCredentials(null); member.options.tokens.loggedIn = () => {};",
       },
     ],
   },
@@ -351,7 +351,11 @@ const USERS: readonly KnownBug[] = [
     fault: "A token is valid only on the member that issued it.",
     losesData: false,
     edits: [
-      { file: MEMBER, find: "loggedIn: (login) => this.options.tokens.loggedIn(login),", put: "loggedIn: () => {}," },
+      {
+        file: EVENT_ROUTING,
+        find: "loggedIn: (login) => member.options.tokens.loggedIn(login),",
+        put: "loggedIn: () => {},",
+      },
       {
         file: "member/src/services/auth/auth.ts",
         find: "tokens.issue(login,",
@@ -363,7 +367,7 @@ const USERS: readonly KnownBug[] = [
     id: "AU-02b",
     fault: "A token stays valid after its user is deleted or the password is changed.",
     losesData: false,
-    edits: [{ file: MEMBER, find: "tokens.dropUser(user);", put: "" }],
+    edits: [{ file: EVENT_ROUTING, find: "tokens.dropUser(user);", put: "" }],
   },
 ];
 

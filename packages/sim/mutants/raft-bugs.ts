@@ -281,7 +281,7 @@ const PROPOSALS: readonly KnownBug[] = [
     id: "RA-19",
     fault: "A proposal that is lost on its way to the leader never times out, and its client waits forever.",
     losesData: false,
-    edits: [{ file: MEMBER, find: "this.proposals.expire(nowMs);", put: ";" }],
+    edits: [{ file: "member/src/periodic-tasks.ts", find: "member.proposals.expire(nowMs);", put: ";" }],
   },
   {
     id: "RA-21",

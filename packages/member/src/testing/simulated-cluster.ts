@@ -14,7 +14,7 @@ import { type Message, NO_NODE, newWitnessRecord } from "@quorate/raft";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "../consensus/peer-network.ts";
 import { CorruptionMonitor } from "../corruption/corruption-monitor.ts";
 import type { FetchHash } from "../corruption/hashes.ts";
-import type { PeerDeps } from "../member.ts";
+import type { PeerDeps } from "../member-host.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { UpstreamLink } from "../observer/replication-stream.ts";
 import type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";

@@ -1,0 +1,66 @@
+import type { SlicedTask } from "@quorate/platform";
+import type { Consensus } from "./consensus/consensus.ts";
+import type { PeerNetwork } from "./consensus/peer-network.ts";
+import type { Fitness } from "./fitness/fitness.ts";
+import type { LeaderWaits } from "./interceptors/leader-waits.ts";
+import type { PermissionRecheck } from "./interceptors/permission-recheck.ts";
+import type { Redirection } from "./interceptors/redirection.ts";
+import type { StalenessTracker } from "./interceptors/staleness-tracker.ts";
+import type { DiskSpaceGuard } from "./leader/disk-space-guard.ts";
+import type { LeaderLease } from "./leader/leader-lease.ts";
+import type { LeaderTasks } from "./leader/leader-tasks.ts";
+import type { FastFailover, Leadership } from "./leader/leadership-transfer.ts";
+import type { PreferredLeader } from "./leader/preferred-leader.ts";
+import type { MemberCallbacks } from "./member-host.ts";
+import type { MemberView } from "./member-view.ts";
+import type { MemoryAccount } from "./memory/memory-account.ts";
+import type { ReplicationSender } from "./observer/replication-sender.ts";
+import type { Upstream } from "./observer/upstream.ts";
+import type { PeerManager } from "./peer-manager.ts";
+import type { AppliedIndexWaiters } from "./proposals/applied-index-waiters.ts";
+import type { Proposals } from "./proposals/proposals.ts";
+import type { SpaceQuota } from "./proposals/space-quota.ts";
+import type { Readiness } from "./readiness.ts";
+import type { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
+import type { LargestPrefixes } from "./state-machine/largest-prefixes.ts";
+import type { StateMachine } from "./state-machine/state-machine.ts";
+import type { VolumeMonitor } from "./volumes/volume-monitor.ts";
+import type { WitnessBarrier } from "./witness-barrier.ts";
+import type { WitnessManager } from "./witness-manager.ts";
+
+export interface MemberParts extends MemberView {
+  readonly state: StateMachine;
+  readonly consensus: Consensus;
+  readonly proposals: Proposals;
+  readonly memory: MemoryAccount;
+  readonly spaceQuota: SpaceQuota;
+  readonly volumes: VolumeMonitor;
+  readonly largestPrefixes: LargestPrefixes;
+  readonly appliedIndexWaiters: AppliedIndexWaiters;
+  readonly staleness: StalenessTracker;
+  readonly leaderWaits: LeaderWaits;
+  readonly leaderLease: LeaderLease;
+  readonly leadership: Leadership;
+  readonly fitness: Fitness;
+  readonly redirection: Redirection;
+  readonly permissionRecheck: PermissionRecheck;
+  readonly watchReplay: SlicedTask;
+  readonly network: PeerNetwork;
+  readonly replicationSender: ReplicationSender;
+  readonly upstream: Upstream | null;
+  readonly callbacks: MemberCallbacks;
+  readonly spaceGuard: DiskSpaceGuard;
+  readonly leaderTasks: LeaderTasks;
+  readonly peers: PeerManager;
+  readonly failover: FastFailover;
+  readonly preferred: PreferredLeader;
+  readonly installation: SnapshotInstallation;
+  readonly witnessBarrier: WitnessBarrier;
+  readonly witness: WitnessManager;
+  readonly compactor: { start(): void; checkSpace?(): void } | null;
+  readonly readiness: Readiness;
+  /** Stops the member on a fatal error. It sends no further vote, acknowledgement or response. */
+  withdraw(error: Error): void;
+  /** Like {@link withdraw}, for a member whose state in memory is unusable. */
+  halt(error: Error): void;
+}
