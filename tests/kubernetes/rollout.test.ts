@@ -89,7 +89,7 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(LAST_RELEAS
     };
     assert.equal(
       await replicasAfter(
-        `helm install quorate earlier/${CHART} --set skipReplicasHook=true; ${scale}; ${UPGRADE} --set skipReplicasHook=false`,
+        `helm install quorate earlier/${CHART} ${IMAGE} --set skipReplicasHook=true; ${scale}; ${UPGRADE} --set skipReplicasHook=false`,
       ),
       "5",
     );
@@ -198,6 +198,6 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(LAST_RELEAS
     await kubernetes.untilSettled("quorate");
     kubernetes.kubelet.stops.length = 0;
     // Kubernetes would reject a change of the volumes' size, in either direction.
-    await type("kubectl apply --dry-run=server -f earlier/packaging/kubernetes.yaml");
+    await type(`cd earlier; ${MANIFEST} | kubectl apply --dry-run=server -f -`);
   });
 });

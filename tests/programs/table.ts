@@ -149,7 +149,7 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS_AND_KUBERNETES, conda("minio-server", "minio")],
   [TESTS, conda("seaweedfs", "weed")],
 
-  // A Node that is too old: Quorate must refuse it, and open the data that earlier releases wrote on it.
+  // A Node that is too old: Quorate must refuse it.
   [TESTS, npm("node-24", `node-linux-${arch}@24.21.0`, "bin/node")],
   // The client also runs on Bun.
   [BOTH, npm("bun", `@oven/bun-linux-${arch.replace("arm64", "aarch64")}@1.5.0`, "bin/bun")],
