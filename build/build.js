@@ -31,8 +31,8 @@ const MANIFEST = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
 const LOCK = JSON.parse(readFileSync(join(ROOT, "package-lock.json"), "utf8"));
 const { build, packages: bundled } = new Bundler();
 
-const { dependencies, optionalDependencies } = MANIFEST;
-const EXTERNAL = Object.keys({ ...dependencies, ...optionalDependencies });
+const { dependencies } = MANIFEST;
+const EXTERNAL = Object.keys(dependencies);
 const USUAL_OPTIONS = {
   outdir: DIST,
   write: false,

@@ -48,7 +48,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
     "platform api membership health member node:net{isIP} node:crypto{createHash,createHmac,createPublicKey,KeyObject,timingSafeEqual}",
   // The certificate registry has a checksum, which is also its digest.
   "lifecycle/src/pki/registry-codec.ts": "node:crypto{createHash}",
-  host: "platform crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates member backups lifecycle bcryptjs koffi yaml node:*",
+  host: "platform crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates member backups lifecycle bcryptjs yaml node:*",
   "host/src/offline-tools/age-library.ts": "age-encryption",
   // The AWS SDK is bundled with these files only.
   "host/src/backups/destinations/s3/s3-":

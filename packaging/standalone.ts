@@ -56,9 +56,9 @@ const NODE_PINS: Readonly<Record<string, string>> = {
 };
 
 /** Matches the dependencies' files that a running member may read, and their licenses, which must be included. */
-const NEEDED = /\.([cm]?js|json|node)$|(^|\/)(licen[cs]e|copying|notice)[^/]*$/i;
-/** Matches the exceptions to NEEDED: koffi's native module for musl, and hidden directories. */
-const NOT_NEEDED = /(^|\/)\.|musl/;
+const NEEDED = /\.([cm]?js|json)$|(^|\/)(licen[cs]e|copying|notice)[^/]*$/i;
+/** Matches the exceptions to NEEDED: hidden directories. */
+const NOT_NEEDED = /(^|\/)\./;
 
 /** The parts of dist/ that only client programs, the npm package and the next `npm run build` need. */
 const NOT_RUN = ["client", "compiled-from", SBOM_FILE].map((name) => join(ROOT, "dist", name));
@@ -75,7 +75,7 @@ export function layOut(arch: Arch, directory: string): void {
     recursive: true,
     filter: (source) => !/\.d\.c?ts$/.test(source) && !NOT_RUN.includes(source),
   });
-  installDependencies(arch, library);
+  installDependencies(library);
   unpackNode(arch, library);
   for (const name of ["quorate", "etcd", "etcdctl", "etcdutl"]) symlinkSync("node", join(library, name));
 
@@ -110,14 +110,13 @@ function sbomOf(library: string): string {
   });
 }
 
-/** Installs the locked dependencies for this architecture, and keeps only the files that a member needs. */
-function installDependencies(arch: Arch, library: string): void {
-  const { name, version, type, dependencies, optionalDependencies } = SETTINGS;
+/** Installs the locked dependencies, and keeps only the files that a member needs. */
+function installDependencies(library: string): void {
+  const { name, version, type, dependencies } = SETTINGS;
   const settings = join(library, "package.json");
-  writeFileSync(settings, JSON.stringify({ name, version, dependencies, optionalDependencies }));
+  writeFileSync(settings, JSON.stringify({ name, version, dependencies }));
   copyFileSync(join(ROOT, "package-lock.json"), join(library, "package-lock.json"));
-  const target = ["--os=linux", `--cpu=${arch}`, "--libc=glibc"];
-  npm(library, "install", "--ignore-scripts", "--no-audit", "--no-fund", ...target);
+  npm(library, "install", "--ignore-scripts", "--no-audit", "--no-fund");
   rmSync(join(library, "package-lock.json"));
   writeFileSync(settings, `${JSON.stringify({ name, version, type })}\n`);
   prune(join(library, "node_modules"));

@@ -139,8 +139,7 @@ function installed(directory: string, name: string): object {
   const status = lstatSync(src);
   if (status.isDirectory()) return { dst, type: "dir" };
   if (status.isSymbolicLink()) return link(readlinkSync(src), dst);
-  // Debian forbids executable shared libraries, and npm has koffi's for arm64 as one.
-  return file(src, dst, {}, status.mode & 0o100 && !src.endsWith(".node") ? 0o755 : 0o644);
+  return file(src, dst, {}, status.mode & 0o100 ? 0o755 : 0o644);
 }
 
 function file(src: string, dst: string, more: { type?: string; packager?: Format } = {}, mode = 0o644): object {

@@ -56,14 +56,14 @@ describe("the package", { timeout: 300_000 }, () => {
     await tryCommand(folder);
     tryModule(folder);
     await t.test("and runs members without any native code or script", async () => {
-      const plain = installed("plain", join(scratch, packed.filename), ["--omit=optional", "--ignore-scripts"]);
+      const plain = installed("plain", join(scratch, packed.filename), ["--ignore-scripts"]);
       const paths = filesIn(join(plain, "node_modules"));
       assert.deepEqual(
         paths.filter((path) => path.endsWith(".node")),
         [],
       );
       const sizeBytes = paths.reduce((total, path) => total + statSync(path).size, 0);
-      t.diagnostic(`the installation has ${sizeBytes} bytes, without optional dependencies`);
+      t.diagnostic(`the installation has ${sizeBytes} bytes`);
       await tryCommand(plain);
       tryEmbedding(plain);
     });
@@ -116,8 +116,8 @@ describe("the package", { timeout: 300_000 }, () => {
 
 /** The workspace packages whose dependencies are bundled into the package, or used only to build it. */
 const COMPILED: readonly string[] = ["cli", "client", "console", "sim"];
-/** The workspace packages, the AWS SDK, age and koffi's JavaScript are bundled too. */
-const COMPILED_SCOPES = /^@(quorate|aws-sdk|smithy)\/|^(age-encryption|koffi)$/;
+/** The workspace packages, the AWS SDK and age are bundled too. */
+const COMPILED_SCOPES = /^@(quorate|aws-sdk|smithy)\/|^age-encryption$/;
 const LOCKED = JSON.parse(readFileSync(join(ROOT, "package-lock.json"), "utf8")).packages;
 
 it("the package depends on the same versions as its workspace packages", () => {
@@ -126,14 +126,9 @@ it("the package depends on the same versions as its workspace packages", () => {
   assert.deepEqual(SETTINGS.dependencies, Object.fromEntries(wanted.filter(([name]) => !COMPILED_SCOPES.test(name))));
 });
 
-it("the package's optional dependencies are the native modules for Linux of the koffi that it bundles", () => {
-  const modules = Object.entries(LOCKED["node_modules/koffi"].optionalDependencies);
-  assert.deepEqual(SETTINGS.optionalDependencies, Object.fromEntries(modules.filter(([name]) => /-linux-/.test(name))));
-});
-
 it("neither the package nor its dependencies have install scripts, over which pnpm fails and npm warns", () => {
   for (const name of ["preinstall", "install", "postinstall"]) assert.ok(!(name in SETTINGS.scripts), name);
-  for (const name of Object.keys({ ...SETTINGS.dependencies, ...SETTINGS.optionalDependencies })) {
+  for (const name of Object.keys(SETTINGS.dependencies)) {
     const { hasInstallScript, dependencies } = LOCKED[`node_modules/${name}`];
     assert.deepEqual([hasInstallScript, dependencies], [undefined, undefined], name);
   }
@@ -184,7 +179,7 @@ function tryModule(folder: string): void {
   assert.equal(run(process.execPath, ["program.js"], folder), `${SETTINGS.version}\n`);
 }
 
-/** Tests an embedded member, which prefers koffi's file lock but must work without it. */
+/** Tests an embedded member. */
 function tryEmbedding(folder: string): void {
   const source = `
     import { startMember } from "quorate";

@@ -37,7 +37,6 @@ async function packagesNeededBy(entryPoints: readonly string[]): Promise<string[
     mainFields: ["module", "main"],
     conditions: ["module"],
     // Native code cannot be bundled.
-    external: ["@koromix/*"],
     logLevel: "error",
   });
   const inputs = Object.values(metafile.outputs).flatMap((output) => Object.entries(output.inputs));

@@ -178,12 +178,12 @@ describe("the process", () => {
     });
 
     it("a Node that is too old exits 1 and says which it needs", async () => {
-      const older = 'Object.defineProperty(process.versions, "node", { value: "25.9.0" })';
+      const older = 'Object.defineProperty(process.versions, "node", { value: "26.8.2" })';
       const { code, stderr } = await runQuorate(["help"], {
         environment: { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(older)}` },
       });
       assert.equal(code, 1);
-      assert.match(stderr, /^quorate: needs Node 26 or newer; this is v\S+\n$/);
+      assert.match(stderr, /^quorate: needs Node 26\.9 or newer; this is v\S+\n$/);
     });
 
     it("an unknown subcommand exits 2 and names the likely one", async () => {

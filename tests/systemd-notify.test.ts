@@ -84,14 +84,8 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
     });
   });
 
-  it("that is unreachable because an optional dependency is missing causes a warning with advice", async () => {
-    const missing =
-      'import { registerHooks } from "node:module"; registerHooks({ resolve(name, context, next) { ' +
-      'if (name.includes("koffi")) throw new Error("Cannot find package"); return next(name, context); } });';
-    const environment = {
-      NOTIFY_SOCKET: join(root, "unused"),
-      NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(missing)}`,
-    };
+  it("that is unreachable because Node has no FFI causes a warning with advice", async () => {
+    const environment = { NOTIFY_SOCKET: join(root, "unused"), NODE_OPTIONS: "--no-experimental-ffi" };
     await withMember(environment, async (server) => {
       await server.untilReady();
       await until("the warning is logged", () => server.log.includes("cannot tell systemd"));

@@ -77,7 +77,7 @@ describe("on a Node older than 26", { skip: withoutBuild || withoutOlderNodes() 
 
   for (const node of olderNodes()) {
     const version = execFileSync(node, ["--version"], { encoding: "utf8" }).trim();
-    const reason = `needs Node 26 or newer; this is ${version}\n`;
+    const reason = `needs Node 26.9 or newer; this is ${version}\n`;
     const refusal = { code: 1, stdout: "", stderr: `quorate: ${reason}` };
 
     async function run(...args: string[]): Promise<CommandResult> {

@@ -5,13 +5,14 @@
  * partitions cause all the time. Where no namespace can be made, those tests are skipped, and the process stays where it is.
  */
 import { execFileSync } from "node:child_process";
+import { errnoReader, libc } from "../../packages/host/src/system/libc.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 
 const CLONE_NEWNET = 0x4000_0000;
 
 if (!withoutNamespaces()) {
-  const { default: koffi } = await import("koffi");
-  const unshare = koffi.load(null).func("int unshare(int flags)");
-  if (unshare(CLONE_NEWNET) !== 0) throw new Error(`unshare failed with errno ${koffi.errno()}`);
+  const lastError = errnoReader();
+  const { unshare } = libc({ unshare: { arguments: ["int32"], return: "int32" } });
+  if (unshare(CLONE_NEWNET) !== 0) throw lastError();
   execFileSync("ip", ["link", "set", "lo", "up"]);
 }

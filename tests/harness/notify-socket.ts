@@ -1,7 +1,7 @@
 /** A Unix datagram socket on which a test listens as systemd does. Node has no such sockets, so libc is called. */
 import { closeSync } from "node:fs";
-import koffi from "koffi";
-import { socketAddress } from "../../packages/host/src/system/libc.ts";
+import { errnoReader, libc } from "../../packages/host/src/system/libc.ts";
+import { socketAddress } from "../../packages/host/src/system/unix-datagrams.ts";
 import { until } from "./processes.ts";
 
 const AF_UNIX = 1;
@@ -10,10 +10,11 @@ const SOCK_CLOEXEC = 0o2000000;
 const MSG_DONTWAIT = 0x40;
 const MESSAGE_MAX_BYTES = 4096;
 
-const libc = koffi.load(null);
-const openSocket = libc.func("int socket(int domain, int type, int protocol)");
-const bind = libc.func("int bind(int socket, const void *address, uint32_t address_length)");
-const receive = libc.func("long recv(int socket, void *buffer, size_t length, int flags)");
+const { socket, bind, recv } = libc({
+  socket: { arguments: ["int32", "int32", "int32"], return: "int32" },
+  bind: { arguments: ["int32", "pointer", "uint32"], return: "int32" },
+  recv: { arguments: ["int32", "pointer", "uint64", "int32"], return: "int64" },
+});
 
 export class NotifySocket {
   /** The text of each datagram received so far. */
@@ -23,8 +24,9 @@ export class NotifySocket {
   /** `address`: a path, or "@" and a name without a file. */
   constructor(address: string) {
     const name = socketAddress(address);
-    this.#socket = openSocket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0) as number;
-    if (bind(this.#socket, name, name.length) !== 0) throw new Error(`cannot bind ${address}: errno ${koffi.errno()}`);
+    this.#socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    const lastError = errnoReader();
+    if (bind(this.#socket, name, name.length) !== 0) throw new Error(`cannot bind ${address}: ${lastError().message}`);
   }
 
   /** Waits for a datagram that has this line. */
@@ -39,7 +41,7 @@ export class NotifySocket {
   read(): void {
     const buffer = Buffer.alloc(MESSAGE_MAX_BYTES);
     for (;;) {
-      const length = receive(this.#socket, buffer, buffer.length, MSG_DONTWAIT) as number;
+      const length = Number(recv(this.#socket, buffer, BigInt(buffer.length), MSG_DONTWAIT));
       if (length < 0) return;
       this.messages.push(buffer.toString("utf8", 0, length));
     }

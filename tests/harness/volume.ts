@@ -22,6 +22,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { libc } from "../../packages/host/src/system/libc.ts";
 import { RunningCommand, until } from "./processes.ts";
 import { unless } from "./programs.ts";
 
@@ -34,8 +35,6 @@ const CLONE_NEWNS = 0x20000;
 const EXT4_IOC_SHUTDOWN = 0x8004587d;
 const EXT4_GOING_FLAGS_NOLOGFLUSH = 2;
 
-/** Null without koffi's native module. */
-const system = await import("../../packages/host/src/system/libc.ts").catch(() => null);
 let hasOwnNamespace = false;
 
 export class Volume {
@@ -118,8 +117,8 @@ export class Volume {
   #shutDown(): void {
     const descriptor = this.#openRoot();
     try {
-      const ioctl = system!.libc.func("int ioctl(int, unsigned long, const uint32_t *)");
-      assert.equal(ioctl(descriptor, EXT4_IOC_SHUTDOWN, Uint32Array.of(EXT4_GOING_FLAGS_NOLOGFLUSH)), 0);
+      const { ioctl } = libc({ ioctl: { arguments: ["int32", "uint64", "pointer"], return: "int32" } });
+      assert.equal(ioctl(descriptor, BigInt(EXT4_IOC_SHUTDOWN), Uint32Array.of(EXT4_GOING_FLAGS_NOLOGFLUSH)), 0);
     } finally {
       closeSync(descriptor);
     }
@@ -140,7 +139,6 @@ export class Volume {
 /** For the option `skip`: false if a volume can be made here, else why not. */
 export function withoutVolumes(): string | false {
   if (process.platform !== "linux" || process.getuid!() !== 0) return "volumes need root on Linux";
-  if (system === null) return "volumes need koffi's native module";
   const directory = mkdtempSync(join(tmpdir(), "quorate-volume-"));
   try {
     return unless(() => new Volume(directory).dispose(), "ext4 cannot be made on a loop device here");
@@ -152,7 +150,8 @@ export function withoutVolumes(): string | false {
 /** Moves this process into a mount namespace of its own, unless it has one. */
 export function enterOwnNamespace(): void {
   if (hasOwnNamespace) return;
-  if (system!.libc.func("int unshare(int)")(CLONE_NEWNS) !== 0) throw new Error("a mount namespace is not permitted");
+  const { unshare } = libc({ unshare: { arguments: ["int32"], return: "int32" } });
+  if (unshare(CLONE_NEWNS) !== 0) throw new Error("a mount namespace is not permitted");
   // Without this, new mounts would propagate to the machine's namespace.
   run("mount", "--make-rslave", "/");
   hasOwnNamespace = true;

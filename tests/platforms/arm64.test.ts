@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -130,12 +130,11 @@ describe("the arm64 archive", { skip }, () => {
       calls.close();
       await x64.kill(signal);
     }
-    const { pid } = await serve("arm64", { NOTIFY_SOCKET: join(scratch, "notify") });
+    await serve("arm64", { NOTIFY_SOCKET: join(scratch, "notify") });
     await verify();
 
-    await t.test("its native module loads, and notifies systemd", async () => {
+    await t.test("it calls the C library, and notifies systemd", async () => {
       await notified.untilReceived("READY=1");
-      assert.match(readFileSync(`/proc/${pid}/maps`, "utf8"), /koffi-linux-arm64\/.*\.node$/m);
     });
   });
 

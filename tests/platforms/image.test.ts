@@ -72,8 +72,7 @@ describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
     const root = join(scratch, "arm64/rootfs");
     run("umoci", "unpack", "--image", `${unpackedImage().layout}:${VERSION}-arm64`, dirname(root));
     run("sh", "-c", 'cp "$(command -v qemu-aarch64-static)" "$0/qemu"', root);
-    const script =
-      'require("/opt/quorate/lib/node_modules/@koromix/koffi-linux-arm64/linux_arm64/koffi.node"); process.arch';
+    const script = 'require("node:ffi").dlopen(null, { getpid: { return: "int32" } }).functions.getpid(); process.arch';
     assert.equal(run("chroot", root, "/qemu", "/opt/quorate/lib/node", "--print", script), "arm64\n");
     assert.equal(run("chroot", root, "/qemu", "/bin/sh", "-c", "echo yes"), "yes\n");
   });

@@ -28,26 +28,6 @@ process.memoryUsage = () => {
 };
 process.memoryUsage.rss = rss;
 
-// The package brings koffi's native module only for Linux.
-const load = Module._load;
-Module._load = function (name, ...rest) {
-  if (/koffi/.test(name)) throw new Error(`Cannot find module '${name}'`);
-  return load.call(this, name, ...rest);
-};
-
-// open(O_EXLOCK | O_NONBLOCK) takes a lock that belongs to the open file and excludes fcntl locks, as Linux's F_OFD_SETLK does.
-const [O_EXLOCK, F_OFD_SETLK, F_WRLCK] = [0x20, 37, 1];
-const { openSync } = fs;
-fs.openSync = (path, flags, mode) => {
-  if (typeof flags !== "number" || (flags & O_EXLOCK) === 0) return openSync(path, flags, mode);
-  const descriptor = openSync(path, flags & ~O_EXLOCK, mode);
-  const koffi = load(join(MODULES, `@koromix/koffi-linux-${process.arch}/linux_${process.arch}/koffi.node`), module);
-  const fcntl = koffi.load(null).func("int fcntl(int, int, ...)");
-  if (fcntl(descriptor, F_OFD_SETLK, "void *", new Int16Array(32).fill(F_WRLCK, 0, 1)) === 0) return descriptor;
-  fs.closeSync(descriptor);
-  throw Object.assign(new Error(`EAGAIN: resource temporarily unavailable, open '${path}'`), { code: "EAGAIN" });
-};
-
 // The keychain does not follow SSL_CERT_FILE.
 const tls = require("node:tls");
 const { getCACertificates } = tls;

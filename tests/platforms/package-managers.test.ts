@@ -48,10 +48,10 @@ const MANAGERS: readonly Manager[] = [
 const PUBLISHED = { npmName: `${TEST_SCOPE}/store`, npmClientName: `${TEST_SCOPE}/store-client` } as const;
 const PAGE = readFileSync(join(ROOT, "docs/reference/package-managers.md"), "utf8");
 
-/** Uses every export. A member in a thread locks its directory through koffi, and a test cluster starts the command. */
+/** Uses every export. A member in a thread locks its directory by a system call, and a test cluster starts the command. */
 const PROGRAM = `
   import assert from "node:assert/strict";
-  import { readFileSync } from "node:fs";
+  import { readFileSync, statSync } from "node:fs";
   import { createRequire } from "node:module";
   const [client, server] = process.argv.slice(2);
   for (const name of [client + "/recipes", client + "/etcd3", server + "/testing"]) createRequire(import.meta.url)(name);
@@ -59,7 +59,7 @@ const PROGRAM = `
   const { TestCluster } = await import(server + "/testing");
   const { connect } = await import(client);
   const member = await startMember({ dataDir: "data" });
-  assert.match(readFileSync("/proc/self/maps", "utf8"), /koffi\\.node/);
+  assert.match(readFileSync("/proc/locks", "utf8"), new RegExp("OFDLCK .*:" + statSync("data/member/lock").ino + " "));
   const cluster = await TestCluster.start({ members: 1 });
   for (const endpoints of [member.clientUrls, cluster.endpoints]) {
     const store = connect(endpoints);

@@ -1,4 +1,4 @@
-/** The functions of glibc's allocator that probe.cjs needs. Loading this file throws with another C library. */
+/** The functions of glibc's allocator that probe.cjs needs. Loading this file throws with another C library. `mallinfo2` returns a struct, which node:ffi cannot take. */
 const koffi = require("koffi");
 
 const libc = koffi.load(null);

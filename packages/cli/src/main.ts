@@ -14,8 +14,9 @@ import { dispatch } from "./commands/dispatch.ts";
 
 // An older Node must get this far, so this file and its static imports use no syntax that Node 20 lacks
 // (tests/unsupported-platforms.test.ts). Importing `outdatedNodeReason` would load all of @quorate/platform.
-if (Number.parseInt(process.versions.node, 10) < 26) {
-  process.stderr.write(`quorate: needs Node 26 or newer; this is ${process.version}\n`);
+const [MAJOR = 0, MINOR = 0] = process.versions.node.split(".").map(Number);
+if (MAJOR < 26 || (MAJOR === 26 && MINOR < 9)) {
+  process.stderr.write(`quorate: needs Node 26.9 or newer; this is ${process.version}\n`);
   process.exit(1);
 }
 

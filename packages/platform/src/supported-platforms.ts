@@ -15,5 +15,8 @@ export const NOT_ON_WINDOWS =
  * enough. cli/src/main.ts and build/node-version.js have the same rule.
  */
 export function outdatedNodeReason(version: string): string | null {
-  return Number.parseInt(version, 10) < 26 ? `a member needs Node 26 or newer; this is v${version}` : null;
+  const [major = 0, minor = 0] = version.split(".").map(Number);
+  // 26.9 is the first release with node:ffi.
+  const isOutdated = major < 26 || (major === 26 && minor < 9);
+  return isOutdated ? `a member needs Node 26.9 or newer; this is v${version}` : null;
 }

@@ -5,7 +5,7 @@
  * RLIMIT_DATA makes an allocation fail where the cgroup's limit would get processes killed. V8 then collects garbage, and
  * if that does not help it throws a RangeError or aborts. The abort leaves no core file, because RLIMIT_CORE is 0.
  */
-import { withoutWarnings } from "@quorate/host/system/node-warnings";
+import { libc } from "@quorate/host/system/libc";
 import { dataBytes, procFile } from "./proc-files.ts";
 
 const RLIMIT_DATA = 2;
@@ -69,12 +69,10 @@ export class KernelLimits {
   }
 }
 
-/** Uses node:ffi, because `koffi` would take 9 MB. Throws if this build of Node lacks the module, or an option forbids it. */
+/** Throws without FFI. */
 function openLimit(resource: number): SetLimit {
   const signature = { arguments: ["int32", "pointer"], return: "int32" } as const;
-  const { functions } = withoutWarnings(() =>
-    process.getBuiltinModule("node:ffi").dlopen(null, { getrlimit: signature, setrlimit: signature }),
-  );
+  const functions = libc({ getrlimit: signature, setrlimit: signature });
 
   // A `struct rlimit` is the soft limit, followed by the hard one.
   const limits = new BigUint64Array(2);

@@ -4,6 +4,7 @@ import { dirname } from "node:path";
 import type { Clock, Log } from "@quorate/platform";
 import type { LogConfig } from "../config/logging.ts";
 import { ConfigError } from "../config/settings.ts";
+import { datagramSender } from "../system/unix-datagrams.ts";
 import { RotatingFile } from "./rotating-file.ts";
 import { type WriteLine, type ZapLevel, ZapLog } from "./zap-log.ts";
 
@@ -95,13 +96,10 @@ export async function openJournal(socketPath: string, otherwise: (line: string) 
     const reason = code === "ENOENT" ? "no such file or directory" : message;
     throw new ConfigError(`can't find journal (dial unixgram ${socketPath}: connect: ${reason})`, { cause: error });
   }
-  const { sendDatagram } = await import("../system/libc.ts").catch((cause: unknown) => {
-    const advice = "install quorate with its optional dependencies";
-    throw new ConfigError(`log output systemd/journal needs koffi's native module: ${advice}`, { cause });
-  });
+  const send = senderTo(socketPath);
   return (line, level, caller) => {
     try {
-      sendDatagram(socketPath, journalEntry(line, level, caller));
+      send(journalEntry(line, level, caller));
     } catch {
       otherwise(line);
     }
@@ -118,4 +116,12 @@ function journalEntry(line: string, level: ZapLevel, caller: string): Buffer {
     message,
     Buffer.from(`\nPACKAGE=${dirname(caller)}\nSYSLOG_IDENTIFIER=quorate\n`),
   ]);
+}
+
+function senderTo(socketPath: string): (content: Uint8Array) => void {
+  try {
+    return datagramSender(socketPath);
+  } catch (cause) {
+    throw new ConfigError(`log output systemd/journal cannot be used: ${(cause as Error).message}`, { cause });
+  }
 }

@@ -2,7 +2,10 @@
  * Measures the virtual address space that is left for new threads. V8 aborts the process if it cannot reserve a
  * thread's memory. Space is short only under `ulimit -v`, or on small boards with 39-bit addresses.
  */
+
+import { nullOnError } from "@quorate/platform";
 import { textOrEmpty } from "./best-effort.ts";
+import { makeMallocFrugal } from "./malloc.ts";
 import { virtualMemoryLimitBytes } from "./process-stats.ts";
 
 /** The address space that V8 reserves for each thread's tables and code, beyond its heap and stack. */
@@ -79,10 +82,10 @@ export function checkThreadSpace(freeBytes: number = freeAddressBytes()): void {
 
 /**
  * Under a low `ulimit -v`, keeps the C library from reserving address space that it does not use, which would leave too
- * little for requests. Call it before the member starts its threads. Does nothing without `koffi` or glibc.
+ * little for requests. Call it before the member starts its threads. Does nothing without FFI or glibc.
  */
-export async function conserveAddressSpace(): Promise<void> {
-  if (isAddressSpaceLow()) await import("./libc.ts").then(({ makeMallocFrugal }) => makeMallocFrugal()).catch(() => {});
+export function conserveAddressSpace(): void {
+  if (isAddressSpaceLow()) nullOnError(makeMallocFrugal);
 }
 
 export function isAddressSpaceLow(): boolean {

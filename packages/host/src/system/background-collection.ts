@@ -1,6 +1,6 @@
 /** Starts a full garbage collection that does not block. It is a module of its own so that worker threads load little. */
 import { measureMemory } from "node:vm";
-import { withoutWarnings } from "./node-warnings.ts";
+import { withoutExperimentalWarning } from "./node-warnings.ts";
 
 /**
  * Collects the calling thread's whole heap, and resolves when that has finished. Never rejects: after a failure, the
@@ -9,5 +9,5 @@ import { withoutWarnings } from "./node-warnings.ts";
 export async function collectInBackground(): Promise<void> {
   // An eager measurement is Node's only way to start a collection that marks in the background. `gc` would block the
   // event loop for the whole collection.
-  await withoutWarnings(() => measureMemory({ execution: "eager" })).catch(() => {});
+  await withoutExperimentalWarning(() => measureMemory({ execution: "eager" })).catch(() => {});
 }

@@ -4,11 +4,13 @@
  * 20 s, and so would a health check behind them.
  *
  * Once Node has accepted a connection in every turn for a while, each turn accepts a batch with accept4(2). That needs
- * Linux and `koffi`'s optional native module. Without them, only Node accepts connections.
+ * Linux and FFI. Without them, only Node accepts connections.
  */
 import { type Server, Socket } from "node:net";
+import { nullOnError } from "@quorate/platform";
+import { libc } from "./libc.ts";
 
-/** The queue counts as backed up when it was not empty for this many turns and this long. Only then is `koffi` loaded. */
+/** The queue counts as backed up when it was not empty for this many turns and this long. */
 const BACKLOG_TURNS = 8;
 const BACKLOG_MS = 100;
 /** The most connections accepted in one turn, so that established connections keep getting their responses. */
@@ -24,8 +26,8 @@ interface BatchCallbacks {
 export class BatchAcceptor {
   readonly #server: Server;
   readonly #callbacks: BatchCallbacks;
-  #acceptNext: ((listening: number) => number | null) | null = null;
-  #mayLoad: boolean = process.platform === "linux";
+  /** Null if there is no such call, and undefined until it is needed. */
+  #accept: Accept | null | undefined = process.platform === "linux" ? undefined : null;
   #hasAcceptedInTurn = false;
   /** The number of consecutive turns in which Node has accepted a connection, and when the first of them did. */
   #turnCount = 0;
@@ -55,23 +57,27 @@ export class BatchAcceptor {
   };
 
   #acceptBatch(): void {
+    if (this.#accept === undefined) this.#accept = nullOnError(bindAccept);
+    if (this.#accept === null) return;
+
     for (let i = 0; i < BATCH_MAX && this.#callbacks.hasRoom(); i++) {
-      if (this.#acceptNext === null) return this.#load();
       // A closed server has no handle. Its former descriptor may belong to another socket.
       const listening = (this.#server as { _handle?: { fd?: number } | null })._handle?.fd ?? -1;
-      const fd = listening < 0 ? null : this.#acceptNext(listening);
-      if (fd === null) return;
+      const fd = listening < 0 ? -1 : this.#accept(listening);
+      if (fd < 0) return;
+
       this.#callbacks.accepted(new Socket({ fd, readable: true, writable: true }).setNoDelay());
     }
   }
+}
 
-  #load(): void {
-    if (!this.#mayLoad) return;
-    this.#mayLoad = false;
-    import("./libc.ts")
-      .then(({ connectionAcceptor }) => {
-        this.#acceptNext = connectionAcceptor();
-      })
-      .catch(() => {});
-  }
+/** Takes the next connection, and returns its descriptor, or -1 if the queue is empty or the call fails. */
+type Accept = (listening: number) => number;
+
+const SOCK_CLOEXEC = 0o2000000;
+const SOCK_NONBLOCK = 0o4000;
+
+function bindAccept(): Accept {
+  const { accept4 } = libc({ accept4: { arguments: ["int32", "pointer", "pointer", "int32"], return: "int32" } });
+  return (listening) => accept4(listening, null, null, SOCK_CLOEXEC | SOCK_NONBLOCK);
 }

@@ -48,7 +48,7 @@ test("SQLite and the system call exclude each other from a file, until the holde
 
 test("by the system call a file is locked once per process, whatever else opens and closes it", async () => {
   const path = emptyFile("one-process");
-  const lockFile = await descriptionLocker();
+  const lockFile = descriptionLocker();
   const release = lockFile(path);
   assert.ok(release !== null);
   closeSync(openSync(path, "r"));

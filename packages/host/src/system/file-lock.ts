@@ -2,9 +2,9 @@
  * An exclusive file lock, held until it is released or the process exits or is killed. It is an fcntl lock, which
  * nearly every file system supports and which also excludes processes in other containers.
  *
- * Node has no API for such locks. They are taken through Node's built-in SQLite, or through a system call. The two kinds
- * exclude each other. An embedded member prefers the system call, because the host program might copy the directory,
- * which would drop SQLite's lock.
+ * Node has no API for such locks, so its built-in SQLite takes them, which works on every system and on Bun. An embedded
+ * member on Linux makes the system call itself, because the host program might copy the directory, which would drop
+ * SQLite's lock. The two kinds exclude each other.
  */
 import {
   accessSync,
@@ -17,10 +17,13 @@ import {
   stat,
   statSync,
 } from "node:fs";
+import { constants as osConstants } from "node:os";
 import { dirname, resolve } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
 import { isMainThread } from "node:worker_threads";
+import { nullOnError } from "@quorate/platform";
+import { errnoReader, libc } from "./libc.ts";
 
 /**
  * The maximum length of a lock file's path. The limit comes from SQLite, through which the lock is usually taken. The
@@ -47,7 +50,7 @@ export class FileLock {
   static async tryAcquire(name: string): Promise<FileLock | null> {
     const path = resolve(name);
     if (Buffer.byteLength(path) > PATH_BYTES_MAX) throw new Error(`its path is longer than ${PATH_BYTES_MAX} bytes`);
-    const lockFile = await locker();
+    const lockFile = locker();
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       createFile(path);
       const status = statusOf(path);
@@ -97,11 +100,11 @@ export class FileLock {
   }
 }
 
-async function locker(): Promise<LockFile> {
-  // The main thread locks through SQLite. A worker thread, which means an embedded member, prefers a direct system
-  // call, as does a Node without SQLite. That call needs the koffi package; if it is missing, fall back to SQLite.
-  const prefersSqlite = isMainThread && process.getBuiltinModule("node:sqlite") !== undefined;
-  return prefersSqlite ? sqliteLocker() : descriptionLocker().catch(sqliteLocker);
+function locker(): LockFile {
+  // A worker thread means an embedded member.
+  const mayUseSqlite = isMainThread && process.getBuiltinModule("node:sqlite") !== undefined;
+  const bySystemCall = !mayUseSqlite && process.platform === "linux" ? nullOnError(descriptionLocker) : null;
+  return bySystemCall ?? sqliteLocker();
 }
 
 function statusOf(path: string): BigIntStats | undefined {
@@ -171,7 +174,7 @@ type LockFile = (path: string) => (() => void) | null;
 export function sqliteLocker(): LockFile {
   const sqlite = process.getBuiltinModule("node:sqlite");
   if (sqlite === undefined) {
-    throw new Error("the lock needs node:sqlite, which this Node lacks, or npm's optional dependencies");
+    throw new Error("the lock needs node:sqlite, which this Node lacks");
   }
 
   return (path) => {
@@ -213,45 +216,32 @@ function sqliteCode(error: unknown): number {
   return typeof errcode === "number" ? errcode & 0xff : 0;
 }
 
-const { O_NONBLOCK, O_RDWR } = constants;
-/** The macOS flag that locks a file while opening it. Node has no constant for it. */
-const O_EXLOCK = 0x20;
+const { EACCES, EAGAIN } = osConstants.errno;
+/** The fcntl command that takes an open file description lock without blocking. */
+const F_OFD_SETLK = 37;
+const F_WRLCK = 1;
+/** An upper bound on the size of `struct flock` on any architecture. */
+const FLOCK_BYTES = 64;
 
 /**
- * Returns a locker that does not need SQLite. It locks the whole file, including the bytes that SQLite locks, so the
- * two kinds exclude each other.
+ * Returns a locker that calls Linux's fcntl(F_OFD_SETLK). It locks the whole file, including the bytes that SQLite locks.
  *
- * The lock belongs to the open file description, not to the process as SQLite's does. It therefore also excludes a
- * second member in the same process, and survives when other code opens and closes the file.
- *
- *   Linux    fcntl(F_OFD_SETLK), called through the package koffi
- *   macOS    open(O_EXLOCK), whose locks also exclude fcntl locks there
- *
- * Rejects on other systems, and without koffi.
+ * The lock belongs to the open file description, not to the process as SQLite's does. It therefore survives when other
+ * code opens and closes the file. Throws without FFI.
  */
-export async function descriptionLocker(): Promise<LockFile> {
-  if (process.platform === "darwin") return lockByOpening;
-  if (process.platform !== "linux") throw new Error(`${process.platform} has no locks of open file descriptions`);
+export function descriptionLocker(): LockFile {
+  const lastError = errnoReader();
+  const { fcntl } = libc({ fcntl: { arguments: ["int32", "int32", "pointer"], return: "int32" } });
 
-  const { lockDescriptor } = await import("./libc.ts");
   return (path) => {
-    const descriptor = openSync(path, O_RDWR);
-    let isLocked = false;
-    try {
-      isLocked = lockDescriptor(descriptor);
-    } finally {
-      if (!isLocked) closeSync(descriptor);
-    }
-    return isLocked ? () => closeSync(descriptor) : null;
-  };
-}
+    // The lock type is the first field. Zeros in all other fields select the whole file.
+    const request = new Int16Array(FLOCK_BYTES / 2).fill(F_WRLCK, 0, 1);
+    const descriptor = openSync(path, constants.O_RDWR);
+    if (fcntl(descriptor, F_OFD_SETLK, request) === 0) return () => closeSync(descriptor);
 
-function lockByOpening(path: string): (() => void) | null {
-  try {
-    const descriptor = openSync(path, O_RDWR | O_NONBLOCK | O_EXLOCK);
-    return () => closeSync(descriptor);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "EAGAIN") return null;
-    throw error;
-  }
+    const error = lastError();
+    closeSync(descriptor);
+    if (error.errno === EAGAIN || error.errno === EACCES) return null;
+    throw new Error("its file system has no file locks (fcntl)", { cause: error });
+  };
 }

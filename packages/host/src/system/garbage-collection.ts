@@ -4,18 +4,18 @@
  */
 import { performance } from "node:perf_hooks";
 import { cachedDataVersionTag, getHeapStatistics, setFlagsFromString } from "node:v8";
-import type { Timer, Timers } from "@quorate/platform";
+import { nullOnError, type Timer, type Timers } from "@quorate/platform";
 import { isAddressSpaceLow } from "./address-space.ts";
 import { collectInBackground } from "./background-collection.ts";
 import { type Collect, exposeCollector } from "./garbage-limit.ts";
 import { GarbagePacer, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
-import type { Malloc } from "./libc.ts";
 import { QUIET_INTERVAL_MS } from "./load-gauge.ts";
+import { Malloc } from "./malloc.ts";
 import { type MemoryReading, readMemory, readMemorySync } from "./memory-gauge.ts";
 
 /** The largest heap that {@link V8Heap.releaseMemory} collects in one pause. An idle member's is a third of this. */
 const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
-/** A process with less resident memory has too few free pages to be worth loading `koffi` for, unless it rests. */
+/** A process with less resident memory has too few free pages to be worth a trim, unless it rests. */
 const TRIMMED_BYTES_MIN = 128 * 1024 * 1024;
 const MALLOC_VARIABLES = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_", "GLIBC_TUNABLES"];
 
@@ -65,9 +65,8 @@ export function withStartupFlags(run: () => void): void {
 /** The main thread's heap. */
 export class V8Heap implements PacedHeap {
   #collect: Collect | undefined;
-  /** False while free pages are being trimmed, and for good if that has failed. */
-  #mayTrim = process.platform === "linux";
-  #malloc: Malloc | null = null;
+  /** Null without FFI or glibc, where the free pages stay in the process for later use. Undefined until it is needed. */
+  #malloc: Malloc | null | undefined;
   /** True if `conserveAddressSpace` or the operator has set malloc's thresholds, which must stay. */
   readonly #isTuned = isAddressSpaceLow() || MALLOC_VARIABLES.some((name) => name in process.env);
   #isPaced = false;
@@ -123,36 +122,28 @@ export class V8Heap implements PacedHeap {
 
   /**
    * Collects all garbage in one pause, and returns the pages of freed buffers to the operating system, so that V8 can get
-   * them for objects. That needs the C library, which an earlier trim has loaded if the heap is nearly full.
+   * them for objects.
    */
   releaseNow(): void {
     this.collectAll();
 
     // Another thread frees the buffers, and the next collection waits for it.
     this.collectYoung();
-    this.#malloc?.trimNow();
+    this.#allocator()?.trimNow();
   }
 
-  /** Does nothing without `koffi` or glibc. The free pages then stay in the process for later use. */
   trim(): void {
-    if (process.memoryUsage.rss() >= TRIMMED_BYTES_MIN) void this.#trim(false);
+    if (process.memoryUsage.rss() >= TRIMMED_BYTES_MIN) this.#allocator()?.trim();
   }
 
   rest(): void {
-    void this.#trim(true);
+    if (!this.#isTuned) this.#allocator()?.keepFreePages(false);
+    this.#allocator()?.trim();
   }
 
-  async #trim(isResting: boolean): Promise<void> {
-    if (!this.#mayTrim) return;
-    this.#mayTrim = false;
-    try {
-      this.#malloc ??= new (await import("./libc.ts")).Malloc();
-      if (isResting && !this.#isTuned) this.#malloc.keepFreePages(false);
-      await this.#malloc.trim();
-      this.#mayTrim = true;
-    } catch {
-      // There is no koffi, or another C library.
-    }
+  #allocator(): Malloc | null {
+    if (this.#malloc === undefined) this.#malloc = nullOnError(() => new Malloc());
+    return this.#malloc;
   }
 
   #collectEverything(): void {

@@ -6,6 +6,7 @@
  *
  * cli/src/main.ts imports this file before it checks Node's version, so it uses no syntax that Node 20 lacks.
  */
+import { libc } from "./libc.ts";
 
 /**
  * Like `process.exit`: runs the listeners of "exit", and in a worker thread ends only that thread. But as with a
@@ -28,16 +29,15 @@ export function exitCommand(code: number): never {
   process.exit(code);
 }
 
-/** Calls `_exit` through node:ffi, because libc.ts cannot be loaded synchronously. Returns if Node has no FFI. */
+/** Returns if Node has no FFI. */
 function callLibcExit(code: number): void {
   try {
-    const { dlopen } = process.getBuiltinModule("node:ffi");
-    const { functions } = dlopen(null, { _exit: { arguments: ["int32"], return: "void" } });
+    const { _exit } = libc({ _exit: { arguments: ["int32"], return: "void" } });
 
     try {
       resetStandardStreams();
     } finally {
-      functions._exit(code);
+      _exit(code);
     }
   } catch {
     // This build of Node lacks the module, or an option forbids it. Node then exits in its own way.

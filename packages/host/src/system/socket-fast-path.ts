@@ -3,8 +3,9 @@
  * read holds a single request (bench/put.ts, 1000 connections). Node then allocates 64 KiB and an ArrayBuffer for every
  * read, and a request object and a tick for every write.
  *
- * Node offers both shortcuts only through private properties of a socket. Where those are missing, the functions here
- * do nothing, and the socket works as usual. A socket's events, backpressure and closing are the same either way.
+ * Node has the option `onread` for this, but only for sockets that it dials, and none for writing. So both shortcuts use
+ * private properties, which the tests beside this file find in the Node that we pin. A later Node may lack them. That must
+ * not stop a member, so it warns once and uses its sockets as usual. Their events, backpressure and closing are the same.
  */
 import { writeSync } from "node:fs";
 import type { Socket } from "node:net";
@@ -22,6 +23,7 @@ const READ_BYTES = 65_536;
 /** Reads all sockets of one thread through one buffer, which stays in the CPU's cache. */
 export class SharedReadBuffer {
   #buffer: Buffer = NO_BYTES;
+  #hasWarned = false;
 
   /**
    * Makes `socket` read through this buffer, as the `onread` option does for an outgoing connection. Its bytes then go
@@ -37,7 +39,14 @@ export class SharedReadBuffer {
     const bufferKey = symbols.find(({ description }) => description === "kBuffer");
     const callbackKey = symbols.find(({ description }) => description === "kBufferCb");
     const handle = internals._handle;
-    if (bufferKey === undefined || callbackKey === undefined || handle?.useUserBuffer === undefined) return false;
+    // A socket that has closed has no handle.
+    if (!handle) return false;
+    if (bufferKey === undefined || callbackKey === undefined || handle.useUserBuffer === undefined) {
+      if (!this.#hasWarned) process.emitWarning(`Quorate reads its sockets more slowly on Node ${process.version}`);
+      this.#hasWarned = true;
+      return false;
+    }
+
     if (this.#buffer.length === 0) this.#buffer = Buffer.allocUnsafeSlow(READ_BYTES);
     internals[bufferKey] = this.#buffer;
     internals[callbackKey] = (sizeBytes: number): boolean => {

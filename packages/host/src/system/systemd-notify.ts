@@ -8,8 +8,9 @@
  * systemd accepts messages only from the main process (NotifyAccess=main), so a helper program cannot send them.
  */
 import { Intervals, type Log, silentLog, type Timers } from "@quorate/platform";
+import { datagramSender } from "./unix-datagrams.ts";
 
-type Send = (address: string, text: string) => void;
+type Send = (text: string) => void;
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -32,16 +33,16 @@ export class ServiceManager {
       if (!/^[/@]./.test(address))
         throw new Error(`NOTIFY_SOCKET is ${JSON.stringify(address)}, which is no Unix socket`);
       if (process.platform !== "linux") throw new Error("only Linux has service managers that listen to it");
-      send = (await import("./libc.ts")).sendDatagram;
+      send = datagramSender(address);
     } catch (error) {
       log.warn(
         "cannot tell systemd when the member is ready, so a unit with Type=notify would time out: " +
-          "set Type=exec in it (Type=simple before systemd 240) and no WatchdogSec, or install quorate with its optional dependencies",
+          "set Type=exec in it (Type=simple before systemd 240) and no WatchdogSec",
         { error: firstLine(error) },
       );
       return new ServiceManager(null, silentLog);
     }
-    const manager = new ServiceManager((text) => send(address, text), log);
+    const manager = new ServiceManager(send, log);
     const watchdogMs = watchdogMsOf(environment);
     // Send keepalives at half the timeout, as sd_watchdog_enabled(3) recommends.
     if (watchdogMs !== null) new Intervals(timers).every(watchdogMs / 2, () => manager.#send("WATCHDOG=1"));

@@ -4,42 +4,36 @@ import { test } from "node:test";
 import { promisify } from "node:util";
 import { isNoSpace, UNLIMITED_VOLUME } from "@quorate/platform";
 import { withQuotaCode } from "./disk.ts";
-import { fragmentBytesOf, spaceOfCounts, unitOf, volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
+import { spaceOfCounts, volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
 
-/** As virtiofs reports: it counts blocks of 4 KiB. */
-const COUNTS = { type: 0x65735546, bsize: 1_048_576, blocks: 1000, bfree: 150, bavail: 100, files: 50, ffree: 20 };
-
-test("blocks are counted in frsize, which is looked up only if Node lacks it and bsize may be a transfer size", () => {
-  const unasked = (): never => assert.fail("nobody is asked");
-  assert.equal(unitOf({ ...COUNTS, frsize: 4096 }, unasked), 4096);
-  assert.equal(unitOf({ ...COUNTS, bsize: 1024 }, unasked), 1024);
-  assert.deepEqual([unitOf(COUNTS, () => 4096), unitOf(COUNTS, () => null)], [4096, 1_048_576]);
-});
+/** As virtiofs reports, with a `bsize` that is not the unit. */
+const COUNTS = {
+  type: 0x65735546,
+  bsize: 1_048_576,
+  frsize: 10,
+  blocks: 1000,
+  bfree: 150,
+  bavail: 100,
+  files: 50,
+  ffree: 20,
+};
 
 test("only root may use reserved blocks, and zero blocks or inodes mean no limit", () => {
   const expected = { device: 0, totalBytes: 10_000, freeBytes: 1000, writableBytes: 1000, freeInodes: 20 };
-  assert.deepEqual(spaceOfCounts(COUNTS, 10, false), expected);
-  assert.deepEqual(spaceOfCounts(COUNTS, 10, true), { ...expected, writableBytes: 1500 });
-  assert.deepEqual(spaceOfCounts({ ...COUNTS, blocks: 0, bavail: 0 }, 10, false), UNLIMITED_VOLUME);
-  assert.equal(spaceOfCounts({ ...COUNTS, files: 0, ffree: 0 }, 10, false).freeInodes, Number.POSITIVE_INFINITY);
+  assert.deepEqual(spaceOfCounts(COUNTS, false), expected);
+  assert.deepEqual(spaceOfCounts(COUNTS, true), { ...expected, writableBytes: 1500 });
+  assert.deepEqual(spaceOfCounts({ ...COUNTS, blocks: 0, bavail: 0 }, false), UNLIMITED_VOLUME);
+  assert.equal(spaceOfCounts({ ...COUNTS, files: 0, ffree: 0 }, false).freeInodes, Number.POSITIVE_INFINITY);
 });
 
 test("on Btrfs root can write no more than others", () => {
-  assert.equal(spaceOfCounts({ ...COUNTS, type: 0x9123683e, bavail: 0 }, 10, true).writableBytes, 0);
+  assert.equal(spaceOfCounts({ ...COUNTS, type: 0x9123683e, bavail: 0 }, true).writableBytes, 0);
 });
 
 test("both ways of measuring see the same volume, and a directory that is gone is an error", async () => {
   const { device, totalBytes } = (await promisify(volumeSpaceInBackground)(tmpdir()))!;
   assert.deepEqual([device, totalBytes], [volumeSpace(tmpdir()).device, volumeSpace(tmpdir()).totalBytes]);
   await assert.rejects(promisify(volumeSpaceInBackground)("/no/such/directory"), { code: "ENOENT" });
-});
-
-test("the stat program reports the block size of a real volume", {
-  skip: process.platform !== "linux" && "Linux only",
-}, () => {
-  const { device, totalBytes } = volumeSpace(tmpdir());
-  const unitBytes = fragmentBytesOf(tmpdir(), device)!;
-  assert.ok(unitBytes >= 512 && totalBytes % unitBytes === 0, `${unitBytes}`);
 });
 
 test("a used-up disk quota, for which Node has no name, counts as a lack of space", () => {

@@ -496,7 +496,6 @@ async function serveBurst(t: TestContext, slots: number): Promise<number> {
     log: silentLog,
     advice: {},
   });
-  await import("@quorate/host/system/libc");
   const listener = new Listener([{ scheme: "http", host: "127.0.0.1", port: 0, path: "", text: "" }], null, silentLog, {
     limiter,
   });

@@ -106,7 +106,7 @@ async function run(
   output: TerminalOutput | null,
 ): Promise<never> {
   disableV8HelperThreads();
-  await conserveAddressSpace();
+  conserveAddressSpace();
   const heap = new V8Heap();
   const timers = new MachineTimers();
   log.for("main").info("Running: ", { args: ["quorate", "serve", ...redactedArguments(args)] });

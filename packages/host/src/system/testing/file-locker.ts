@@ -7,6 +7,6 @@
 import { descriptionLocker, sqliteLocker } from "../file-lock.ts";
 
 const [way, file] = process.argv.slice(2) as [string, string];
-const lockFile = way === "sqlite" ? sqliteLocker() : await descriptionLocker();
+const lockFile = way === "sqlite" ? sqliteLocker() : descriptionLocker();
 process.stdout.write(lockFile(file) === null ? "taken" : "held");
 process.stdin.resume();
