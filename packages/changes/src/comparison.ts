@@ -1,8 +1,6 @@
 /**
- * Decides what `import` and `revert` do with each key. It has no I/O of its own.
- *
- * A key with a lease stands for a running process, and every lock and election is such a key. So a key that has a lease,
- * now or in the desired state, is never written or deleted.
+ * The one rule for a key: what is desired, what is there now, and whether somebody has written it meanwhile. Every plan
+ * asks it, and the writer asks it again if a transaction's compare fails.
  */
 import { assert } from "@quorate/platform/assert";
 
@@ -22,29 +20,51 @@ export interface Version extends Contents {
 /**
  * The first three change the key. The others leave it alone:
  * - "same": it is as desired.
- * - "extra": it is not in the desired state, and nothing is pruned.
- * - "leased": it has a lease in the desired state, or it has one now and would be pruned otherwise.
+ * - "conflict": somebody has written it since, and not as desired.
+ * - "leased": it has a lease in the desired state, or it has one now and would be deleted otherwise.
  * - "blocked": it should be permanent, but has a lease now.
  */
-export type Action = "create" | "update" | "delete" | "same" | "extra" | "leased" | "blocked";
+export type Action = "create" | "update" | "delete" | "same" | "conflict" | "leased" | "blocked";
+
+export interface Circumstances {
+  /** True if the key was written or deleted after the event that the desired state undoes or replaces. Default: false. */
+  readonly isWrittenSince?: boolean;
+  /**
+   * A key with a lease stands for a running process, and every lock and election is such a key. So by default a key that
+   * has a lease, now or in the desired state, is neither changed nor called "same". True means that the caller has its own
+   * reason to treat this key like any other.
+   */
+  readonly allowsLease?: boolean;
+}
+
+/** Decides what becomes of one key. An absent key is undefined. */
+export function actionOf(
+  desired: Contents | undefined,
+  current: Contents | undefined,
+  circumstances?: Circumstances,
+): Action {
+  const isHeld = circumstances?.allowsLease !== true && (hasLease(desired) || hasLease(current));
+  if (!isHeld && hasSameContents(desired, current)) return "same";
+  if (circumstances?.isWrittenSince === true) return "conflict";
+  if (isHeld) return desired?.lease === 0n ? "blocked" : "leased";
+
+  if (desired === undefined) return "delete";
+  return current === undefined ? "create" : "update";
+}
+
+/** True if both are absent, or have the same value and lease. */
+export function hasSameContents(a: Contents | undefined, b: Contents | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b;
+
+  return a.lease === b.lease && compareBytes(a.value, b.value) === 0;
+}
+
+function hasLease(contents: Contents | undefined): boolean {
+  return contents !== undefined && contents.lease !== 0n;
+}
 
 /** An absent key is undefined. */
 export type VisitPair = (desired: Version | undefined, current: Version | undefined) => void;
-
-export function actionOf(desired: Version | undefined, current: Version | undefined, prunes: boolean): Action {
-  if (desired === undefined) {
-    assert(current !== undefined, "a compared key is in one of the states");
-    if (!prunes) return "extra";
-
-    return current.lease === 0n ? "delete" : "leased";
-  }
-
-  if (desired.lease !== 0n) return "leased";
-  if (current === undefined) return "create";
-  if (current.lease !== 0n) return "blocked";
-
-  return compareBytes(desired.value, current.value) === 0 ? "same" : "update";
-}
 
 /** Visits each key of either state once, in ascending order. Both must be sorted by key, without duplicates. */
 export async function joinStates(

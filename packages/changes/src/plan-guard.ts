@@ -1,5 +1,5 @@
 /**
- * Lets `import` and `revert` apply a plan only if nothing has changed that it would have treated differently. Each change
+ * Applies a plan only if nothing has changed that it would have treated differently. Each change
  * guards its own key (transaction.ts). This guards the rest of the prefix, by planning again and comparing:
  *
  *     check ─▶ the first transaction ─▶ more puts ─▶ check ─▶ deletions ─▶ check

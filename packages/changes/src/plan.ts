@@ -2,13 +2,17 @@
  * The changes that turn a prefix into its desired state. A plan holds all its values, in temporary files if need be, so a
  * later compaction cannot affect it. What is shown and what is written come from the same lists.
  */
+import { assert } from "@quorate/platform/assert";
 import { type Action, actionOf, compareBytes, joinStates, type Version, type VisitPair } from "./comparison.ts";
 import { type Compare, TXN_OPERATIONS } from "./store.ts";
 import { type Change, guardOf, requestBytesOf, type Target } from "./transaction.ts";
 import { writeChanges } from "./writer.ts";
 
+/** An "extra" key is not in the desired state, and is kept because nothing is pruned. */
+export type PlannedAction = Exclude<Action, "conflict"> | "extra";
+
 /** The actions whose keys are listed. "replaced" has the old versions of the keys in "update". */
-export type ListName = Exclude<Action, "same" | "extra"> | "replaced";
+export type ListName = Exclude<PlannedAction, "same" | "extra"> | "replaced";
 
 /** Holds changes in the order in which they are added, and may be iterated again and again. */
 export interface ChangeList extends Iterable<Change> {
@@ -34,7 +38,7 @@ const KEY_OVERHEAD_BYTES = 256;
 export class Plan {
   /** The revision of the keys that were compared. */
   readonly revision: number;
-  readonly counts: Record<Action, number> = {
+  readonly counts: Record<PlannedAction, number> = {
     create: 0,
     update: 0,
     delete: 0,
@@ -125,7 +129,9 @@ export class Plan {
   }
 
   #add(desired: Version | undefined, current: Version | undefined): void {
-    const action = actionOf(desired, current, this.#options.prunes);
+    const action = desired === undefined && !this.#options.prunes ? "extra" : actionOf(desired, current);
+    assert(action !== "conflict", "a desired state replaces whatever the prefix has");
+
     this.counts[action]++;
     if (current !== undefined) this.storedBytes += KEY_OVERHEAD_BYTES + current.key.length + current.value.length;
     if (action === "same" && this.unchangedKeys.length < TXN_OPERATIONS) {

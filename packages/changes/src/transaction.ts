@@ -3,7 +3,7 @@
  * repeat a transaction whose response was lost. A key that was created and deleted since the plan counts as unchanged.
  */
 import { CompareResult, CompareTarget } from "@quorate/api/enums";
-import { compareBytes, type Version } from "./comparison.ts";
+import { actionOf, type Version } from "./comparison.ts";
 import type { Compare, Failure, Operation, Store } from "./store.ts";
 
 /** A put, or a deletion if its tag is "delete". `modRevision` is the key's at the time of the plan; 0 if it was absent. */
@@ -52,10 +52,29 @@ export async function attempt(changes: readonly Change[], store: Store, conditio
  * earlier attempt may have been applied.
  */
 export function outcomeOf(change: Change, present: Version | undefined, isInDoubt: boolean): WriteOutcome | null {
-  if ((present?.modRevision ?? 0) === change.modRevision) return null;
-  if (!isAsDesired(change, present)) return "conflict";
+  const isWrittenSince = (present?.modRevision ?? 0) !== change.modRevision;
+  const action = actionOf(change.tag === "delete" ? undefined : change, present, { isWrittenSince, allowsLease: true });
+  if (action === "same") return isInDoubt ? "applied" : "already";
 
-  return isInDoubt ? "applied" : "already";
+  return action === "conflict" ? action : null;
+}
+
+/**
+ * Applies one change, and never repeats the request. That suits a caller that must look at the key's history before it
+ * tries again. Rejects as the store does, after which the change may have been applied.
+ */
+export async function writeOnce(change: Change, store: Store): Promise<WriteOutcome> {
+  try {
+    const { present } = await attempt([change], store);
+    if (present === null) return "applied";
+
+    // A key that has failed the compare and is as planned again was created and deleted.
+    return outcomeOf(change, present[0], false) ?? "conflict";
+  } catch (error) {
+    const failure = store.failureOf(error);
+    if (isKeySpecific(failure)) return failure;
+    throw error;
+  }
 }
 
 /**
@@ -126,10 +145,4 @@ export function guardOf({ key, modRevision }: Pick<Change, "key" | "modRevision"
 
 function operationOf({ key, value, lease, tag }: Change): Operation {
   return tag === "delete" ? { requestDeleteRange: { key } } : { requestPut: { key, value, lease } };
-}
-
-function isAsDesired({ tag, value, lease }: Change, present: Version | undefined): boolean {
-  if (tag === "delete") return present === undefined;
-
-  return present?.lease === lease && compareBytes(present.value, value) === 0;
 }

@@ -1,5 +1,5 @@
 /**
- * Applies any number of changes, for `import`, `revert` and `undelete`. Sending the transactions (transaction.ts) one at a
+ * Applies any number of changes. Sending the transactions (transaction.ts) one at a
  * time would cost a disk write each. They are therefore pipelined: a "round" of several is sent without waiting for responses.
  * A transaction that is rejected because of its size or a lease is split in half until the key at fault is isolated.
  *
