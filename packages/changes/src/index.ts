@@ -17,7 +17,14 @@
  *
  * `undelete`, `cluster merge` and the console's undo find their keys in a history, and call it for each of them.
  */
-export { type Action, actionOf, type Circumstances, type Contents, hasSameContents, type Version } from "./comparison.ts";
+export {
+  type Action,
+  actionOf,
+  type Circumstances,
+  type Contents,
+  hasSameContents,
+  type Version,
+} from "./comparison.ts";
 export { type ChangeList, Plan, type PlanOptions } from "./plan.ts";
 export { type GuardedPrefix, PlanGuard } from "./plan-guard.ts";
 export { type Failure, type Store, TXN_OPERATIONS, type TxnRequest, type TxnResponse } from "./store.ts";

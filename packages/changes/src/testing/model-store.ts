@@ -85,7 +85,9 @@ export class ModelStore {
 
   /** Knows only compares of equal mod revisions. Throws StoreFailure for a put with a lease that has ended. */
   txn({ compare = [], success }: TxnRequest): TxnResponse {
-    const succeeded = compare.every(({ key, modRevision }) => (this.get(textOf(key))?.modRevision ?? 0) === modRevision);
+    const succeeded = compare.every(
+      ({ key, modRevision }) => (this.get(textOf(key))?.modRevision ?? 0) === modRevision,
+    );
     const operations = succeeded ? success : [];
     const writes = operations.flatMap(({ requestPut: put, requestDeleteRange: deletion }): Write[] => {
       if (put) return [{ key: textOf(put.key), value: textOf(put.value), lease: put.lease }];

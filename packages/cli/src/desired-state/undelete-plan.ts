@@ -108,7 +108,7 @@ export interface Plan {
 type Found = "chosen" | "expired" | "undated" | "passed" | "version";
 
 /** A key's version before its last deletion, or else that deletion. */
-interface Candidate extends Row<Found> {
+export interface Candidate extends Row<Found> {
   /** Why it must not be put back unasked. */
   readonly doubt?: "maybe-stale" | "undated" | undefined;
   readonly hasExpired?: boolean;
@@ -294,7 +294,7 @@ function doubtAbout({ modRevision, tag }: Row<Found>, findings: Findings): Candi
   return isPlaced ? undefined : "undated";
 }
 
-async function decide(
+export async function decide(
   reader: HistoryReader,
   options: UndeleteOptions,
   plan: Plan,

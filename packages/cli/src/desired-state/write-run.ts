@@ -1,6 +1,6 @@
 /** Connects the writer with a cluster, the progress line and the process's signals. */
 
-import type { Failure, Target, TxnRequest } from "@quorate/changes";
+import type { Failure, Store, Target, TxnRequest } from "@quorate/changes";
 import { NoSpaceError, StoreError, UnknownOutcomeError } from "@quorate/client";
 import { type Cluster, methods, pause } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../command/errors.ts";
@@ -29,7 +29,7 @@ const SLOW_LINK_BYTES_PER_MS = 32;
  */
 export async function runWrites<Result>(run: WriteRun, write: (target: Target) => Promise<Result>): Promise<Result> {
   const { cluster, output, state, resumeHint } = run;
-  const send = senderTo(cluster);
+  const store = storeOf(cluster);
   using stop = stopSignal({ memory: output.memory });
 
   try {
@@ -37,9 +37,9 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
       savesMemory: output.memory?.isInMemberContainer === true,
       txn(request) {
         output.progress(state);
-        return send(request);
+        return store.txn(request);
       },
-      failureOf,
+      failureOf: store.failureOf,
       pause: () => pause(cluster.platform.timers, PAUSE_MS),
       settled: run.settled,
       isStopped: () => stop.aborted,
@@ -60,6 +60,11 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
   throw new CommandError("", { code: EXIT.interrupted });
 }
 
+/** Its transactions reject with StoreError. */
+export function storeOf(cluster: Cluster): Store {
+  return { txn: senderTo(cluster), failureOf };
+}
+
 function failureOf(error: unknown): Failure | null {
   if (error instanceof UnknownOutcomeError) return "lost";
   if (isTxnTooLarge(error)) return "too-large";
@@ -72,11 +77,11 @@ function failureOf(error: unknown): Failure | null {
  * Sends transactions in order. The socket is written at the end of a turn, so a large one ends the turn: the member then
  * applies it while the next is encoded (bench/export-import.ts).
  */
-function senderTo(cluster: Cluster): Target["txn"] {
+function senderTo(cluster: Cluster): Store["txn"] {
   const nextTurn = (): Promise<void> => new Promise((resolve) => cluster.platform.timers.nextTurn(resolve));
   let sent = Promise.resolve();
   let pendingBytes = 0;
-  const call: Target["txn"] = async (request) => {
+  const call: Store["txn"] = async (request) => {
     const sizeBytes = putBytesOf(request);
     pendingBytes += sizeBytes;
     try {

@@ -201,7 +201,7 @@ async function apply(
  * Applies one change with a compare-and-swap. Resolves with null on success, or with the reason for skipping it.
  * Rejects with StoreError.
  */
-async function applyChange(planned: Change, cluster: Cluster): Promise<Reason | null> {
+export async function applyChange(planned: Change, cluster: Cluster): Promise<Reason | null> {
   const { change, key, value, lease, clusterRevision: modRevision } = planned;
   try {
     const { succeeded } = await cluster.call(methods.txn, {

@@ -57,9 +57,9 @@ export function draftOf(base: KeyRecord | null): Draft {
 }
 
 /** Returns a draft that replaces `base` with the value of an old version. */
-export function restoringDraftOf(base: KeyRecord | null, { value, revision, isLeased }: Version): Draft {
+export function restoringDraftOf(base: KeyRecord | null, { value, revision, lease }: Version): Draft {
   const draft = withValue(draftOf(base), value);
-  return { ...draft, restored: { revision }, hadLease: draft.hadLease || isLeased };
+  return { ...draft, restored: { revision }, hadLease: draft.hadLease || lease !== null };
 }
 
 /** Returns the draft with these bytes as its value. */

@@ -66,7 +66,7 @@ export interface ListRequest {
   readonly revision?: number;
 }
 
-interface JsonRecord {
+export interface JsonRecord {
   readonly key?: string;
   readonly value?: string;
   readonly create_revision: string;
@@ -245,7 +245,7 @@ export async function removeRange(member: Member, range: KeyRange): Promise<{ co
   return { count: Number(deleted), revision: Number(header.revision) };
 }
 
-function recordOf({ key, value, create_revision, mod_revision, version, lease = "0" }: JsonRecord): KeyRecord {
+export function recordOf({ key, value, create_revision, mod_revision, version, lease = "0" }: JsonRecord): KeyRecord {
   return {
     key: bytesOfBase64(key),
     value: bytesOfBase64(value),

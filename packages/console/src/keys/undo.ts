@@ -164,6 +164,6 @@ function outcomeOfChangedKey({ value, lease }: KeyRecord, last: Version | null):
   const exists = last !== null && last.version > 0;
   if (!exists) return "changed-since";
 
-  const hasLease = lease !== null || last.isLeased;
+  const hasLease = lease !== null || last.lease !== null;
   return !hasLease && compareBytes(last.value, value) === 0 ? "back" : "changed-since";
 }

@@ -11,7 +11,8 @@ export interface Version {
   readonly version: number;
   /** The key's value; empty if this version is a deletion. */
   readonly value: Uint8Array;
-  readonly isLeased: boolean;
+  /** The lease ID in hexadecimal; null if the version has no lease. */
+  readonly lease: string | null;
   readonly stamp: RevisionMetadata;
 }
 
@@ -79,5 +80,5 @@ async function readPage(asked: Promise<Response>): Promise<Versions> {
 
 function versionOf({ revision, version = 0, value = "", valueBase64, lease, ...stamp }: JsonVersion): Version {
   const bytes = valueBase64 === undefined ? new TextEncoder().encode(value) : bytesOfBase64(valueBase64);
-  return { revision, version, value: bytes, isLeased: lease !== undefined, stamp };
+  return { revision, version, value: bytes, lease: lease ?? null, stamp };
 }

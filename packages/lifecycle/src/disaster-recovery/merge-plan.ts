@@ -25,6 +25,7 @@
  * - each change in the copy is applied or reported, unless the cluster already has its result;
  * - no flag deletes a key that the copy is not known to have deleted, or that is attached to a lease in the cluster.
  */
+import { actionOf } from "@quorate/changes";
 import type { RescueRevisions } from "@quorate/health";
 import { assert } from "@quorate/platform";
 
@@ -154,6 +155,19 @@ export function mergeStepOf(copy: KeyHistory, cluster: KeyHistory, fork: Fork | 
   const isLeftAlone = fork !== null && (cluster.last?.modRevision ?? 0) <= fork.first;
   assert(found !== null || isLeftAlone, "a write of the cluster is replaced only as a conflict");
   return { change, obstacle: found };
+}
+
+/** Like {@link mergeStepOf}, by the rule of the package `changes`. */
+export function sharedMergeStepOf(copy: KeyHistory, cluster: KeyHistory, fork: Fork | null): MergeStep | null {
+  const [wanted, current] = [existing(copy.last), existing(cluster.last)];
+  const allowsLease = wanted !== undefined && (wanted.lease === 0n || wanted.lease === current?.lease);
+  const action = actionOf(wanted, current, { allowsLease });
+  if (action === "same") return null;
+
+  const verdict = fork === null ? withoutFork(copy, cluster) : afterFork(copy, cluster, fork);
+  if (verdict === "unchanged") return null;
+
+  return { change: wanted === undefined ? "delete" : "put", obstacle: action === "leased" ? "lease" : verdict };
 }
 
 /**
