@@ -6,22 +6,15 @@ import { property } from "@quorate/platform/testing";
 import * as fc from "fast-check";
 import { CallError, Member } from "../member/api-client.ts";
 import { rangeBelow } from "./key-calls.ts";
-import { undo as sharedUndo } from "./shared-undo.ts";
-import { type UndoProgress, undo } from "./undo.ts";
+import { type DeletedBatch, type UndoProgress, undo } from "./undo.ts";
 
 const KEYS = ["a", "b", "c"];
 const writes = writesOf(KEYS);
 
-/** What happens at one write: another client's put just before it, and its fate. */
+/** What happens at one write: another client's write just before it, and its fate. */
 interface Step {
   readonly rival: Write[];
   readonly fate: "answered" | "lost" | "unanswered";
-}
-
-interface Case {
-  readonly before: Write[];
-  readonly later: Write[];
-  readonly steps: Step[];
 }
 
 const step = fc.record({
@@ -36,6 +29,8 @@ const cases = fc.record({
 
 /** Serves the three requests that an undo makes. */
 class ModelMember extends Member {
+  /** The puts of the undo that were applied. */
+  readonly written: string[] = [];
   readonly #store: ModelStore;
   readonly #steps: Step[];
 
@@ -63,7 +58,13 @@ class ModelMember extends Member {
     const { rival = [], fate = "answered" } = (request.compare && this.#steps.shift()) ?? {};
     this.#store.write(rival);
 
+    const put = request.success[0]!.requestPut;
+    const present = put && this.#store.get(textOf(put.key));
     const response = fate === "lost" ? null : this.#store.txn(request);
+    if (put && response?.succeeded) {
+      assert.equal(present, undefined, "no key is overwritten");
+      this.written.push(entryOf(put));
+    }
     if (fate !== "answered") throw new CallError(0, 14, "the member does not answer");
 
     const responses = response!.responses.map(({ responseRange }) => ({
@@ -73,44 +74,67 @@ class ModelMember extends Member {
   }
 }
 
+function entryOf({ key, value }: Pick<Version, "key" | "value">): string {
+  return `${textOf(key)}=${textOf(value)}`;
+}
+
 function jsonOf({ key, value, lease, createRevision, modRevision }: Version): object {
   const bytes = { key: Buffer.from(key).toString("base64"), value: Buffer.from(value).toString("base64") };
   return { ...bytes, lease: `${lease}`, create_revision: `${createRevision}`, mod_revision: `${modRevision}` };
 }
 
 function decoded(request: object | null): unknown {
-  const text = JSON.stringify(request).replace(/_([a-z])/g, (_, letter) => letter.toUpperCase());
-  return JSON.parse(text, (name, field) => {
+  return JSON.parse(JSON.stringify(request), (name, field) => {
     if (name === "key" || name === "value") return Buffer.from(field, "base64");
-    if (name === "requestPut") return { ...field, lease: BigInt(field.lease ?? 0) };
-    return name === "modRevision" ? Number(field) : field;
+    return name === "lease" ? BigInt(field) : field;
   });
 }
 
-/** Deletes all keys, and tries the undo until it finishes. */
-async function play({ before, later, steps }: Case, undoing: typeof undo) {
-  const store = new ModelStore().write(before);
-  const count = store.keysAt().length;
-  fc.pre(count > 0);
-  store.clear();
-  const batch = { range: rangeBelow(new Uint8Array()), revision: store.revision, count };
-  store.write(later);
-
-  const member = new ModelMember(store, steps);
+/** Tries the undo until it finishes, and resolves with its last report. */
+async function undoFully(member: Member, batch: DeletedBatch): Promise<UndoProgress> {
   const reports: UndoProgress[] = [];
   for (;;) {
     try {
-      await undoing(member, batch, reports.at(-1) ?? null, (progress) => reports.push(progress));
-      return { records: store.records, reports };
+      await undo(member, batch, reports.at(-1) ?? null, (progress) => reports.push(progress));
+      return reports.at(-1)!;
     } catch (error) {
       if (!(error instanceof CallError)) throw error;
+      assert.notEqual(reports.at(-1)!.doubtful, null);
     }
   }
 }
 
-property("the undo writes and reports the same by the shared rule", async (round) => {
-  const holds = fc.asyncProperty(cases, async (each) => {
-    assert.deepEqual(await play(each, sharedUndo), await play(each, undo));
-  });
-  await fc.assert(holds, round.runs(500));
-});
+property(
+  "an undo puts back the permanent keys that nobody has touched, once each and in their order",
+  async (round) => {
+    const holds = fc.property(cases, async ({ before, later, steps }) => {
+      const store = new ModelStore().write(before);
+      const deleted = store.keysAt().sort((a, b) => a.createRevision - b.createRevision);
+      fc.pre(deleted.length > 0);
+
+      store.clear();
+      const batch = { range: rangeBelow(new Uint8Array()), revision: store.revision, count: deleted.length };
+      store.write(later);
+      const touched = deleted.filter(({ key }) => store.lastRecord(textOf(key))!.modRevision > batch.revision);
+
+      const member = new ModelMember(store, steps);
+      const { backCount, changedSince, leased } = await undoFully(member, batch);
+      assert.equal(backCount + changedSince.length + leased.length, deleted.length);
+
+      const allowed = deleted.filter((record) => record.lease === 0n && !touched.includes(record)).map(entryOf);
+      const raced = new Set(steps.flatMap(({ rival }) => rival.map(({ key }) => key)));
+      const isCalm = (entry: string): boolean => !raced.has(entry[0]!);
+      assert.ok(member.written.every((entry) => allowed.includes(entry)));
+      assert.deepEqual(member.written.filter(isCalm), allowed.filter(isCalm));
+
+      for (const record of deleted.filter((each) => isCalm(entryOf(each)))) {
+        const key = textOf(record.key);
+        const now = store.get(key);
+        const isBack = record.lease === 0n && now?.lease === 0n && entryOf(now) === entryOf(record);
+        assert.equal(changedSince.includes(key), touched.includes(record) && !isBack);
+        assert.equal(leased.includes(key), !touched.includes(record) && record.lease !== 0n);
+      }
+    });
+    await fc.assert(holds, round.runs(500));
+  },
+);

@@ -6,13 +6,15 @@
  * write requires that its key is absent, so an undo may be repeated after any failure.
  */
 
+import { type Action, actionOf, type WriteOutcome, writeOnce } from "@quorate/changes";
 import { sizeText } from "@quorate/platform/formats";
 import { countText } from "../components/number-format.ts";
 import { isCompacted, type Member, mayBeApplied } from "../member/api-client.ts";
-import { compareBytes, type KeyRange, textOfKey } from "../member/bytes.ts";
-import { type KeyRecord, writeKey } from "./key-calls.ts";
+import { type KeyRange, textOfKey } from "../member/bytes.ts";
+import type { KeyRecord } from "./key-calls.ts";
+import { contentsOf, storeOf, versionOf } from "./member-store.ts";
 import { mayBeObject } from "./value/value.ts";
-import { readLastVersion, type Version } from "./versions.ts";
+import { readLastVersion } from "./versions.ts";
 import { readWholeRange, SIZE_BYTES_MAX } from "./whole-range.ts";
 
 /** The most keys that the page puts back. Each takes two round trips. */
@@ -44,8 +46,6 @@ export interface UndoProgress {
   /** The key whose write has failed, but may have been applied. */
   readonly doubtful: string | null;
 }
-
-type Outcome = "back" | "changed-since" | "leased";
 
 /** Returns a sentence about why only the command can undo the deletion, or null if the page may try. */
 export function obstacleOf(deletion: Deletion): string | null {
@@ -86,22 +86,28 @@ export async function undo(
   const remaining = [...records].sort((a, b) => a.createRevision - b.createRevision).slice(settledCount);
   report(progress);
 
-  const plan: { record: KeyRecord; outcome: Outcome | null }[] = [];
-  for (const record of remaining)
-    plan.push({ record, outcome: await outcomeWithoutWrite(member, record, batch.revision) });
+  const plan: { record: KeyRecord; action: Action }[] = [];
+  for (const record of remaining) plan.push({ record, action: await plannedActionOf(member, record, batch.revision) });
 
-  for (const { record, outcome } of plan) {
+  for (const { record, action } of plan) {
     const text = textOfKey(record.key);
-    const onDoubt = (): void => report({ ...progress, doubtful: text });
-    progress = withOutcome(progress, text, outcome ?? (await putBack(member, record, onDoubt)));
+    try {
+      const creation = { ...versionOf(record), modRevision: 0, tag: "create" };
+      progress = withOutcome(progress, text, action === "create" ? await writeOnce(creation, storeOf(member)) : action);
+    } catch (error) {
+      if (mayBeApplied(error as Error)) report({ ...progress, doubtful: text });
+      throw error;
+    }
     report(progress);
   }
 }
 
-function withOutcome(progress: UndoProgress, keyText: string, outcome: Outcome): UndoProgress {
+function withOutcome(progress: UndoProgress, keyText: string, outcome: Action | WriteOutcome): UndoProgress {
   const settled = { ...progress, doubtful: null };
-  if (outcome === "back") return { ...settled, backCount: progress.backCount + 1 };
+  const isBack = outcome === "applied" || outcome === "already" || outcome === "same";
+  if (isBack) return { ...settled, backCount: progress.backCount + 1 };
   if (outcome === "leased") return { ...settled, leased: [...progress.leased, keyText] };
+
   return { ...settled, changedSince: [...progress.changedSince, keyText] };
 }
 
@@ -129,12 +135,8 @@ async function refuseKubernetesObjects(records: readonly KeyRecord[]): Promise<v
   throw new Error(`the key ${textOfKey(found.key)} holds a Kubernetes object, which the console does not put back`);
 }
 
-/** Resolves with the outcome of a key that must not be written, or with null if it is to be put back. */
-async function outcomeWithoutWrite(
-  member: Member,
-  record: KeyRecord,
-  deletedRevision: number,
-): Promise<Outcome | null> {
+/** Judges a key by its history, which also shows whether it was written and deleted again. */
+async function plannedActionOf(member: Member, record: KeyRecord, deletedRevision: number): Promise<Action> {
   const last = await readLastVersion(member, record.key);
   // A compaction removes all versions of a deleted key, including any write and deletion after this one.
   if (last === null) {
@@ -144,26 +146,6 @@ async function outcomeWithoutWrite(
     );
   }
 
-  if (last.revision !== deletedRevision) return outcomeOfChangedKey(record, last);
-  return record.lease === null ? null : "leased";
-}
-
-/** Writes the key if it is absent. Calls `onDoubt` before it rejects, if the write may have been applied. */
-async function putBack(member: Member, record: KeyRecord, onDoubt: () => void): Promise<Outcome> {
-  const written = await writeKey(member, record.key, record.value, 0).catch((error: Error) => {
-    if (mayBeApplied(error)) onDoubt();
-    throw error;
-  });
-  if (written !== null) return "back";
-
-  return outcomeOfChangedKey(record, await readLastVersion(member, record.key));
-}
-
-/** A key with a lease, then or now, does not count as back: it stands for the process that holds that lease. */
-function outcomeOfChangedKey({ value, lease }: KeyRecord, last: Version | null): Outcome {
-  const exists = last !== null && last.version > 0;
-  if (!exists) return "changed-since";
-
-  const hasLease = lease !== null || last.lease !== null;
-  return !hasLease && compareBytes(last.value, value) === 0 ? "back" : "changed-since";
+  const current = last.version === 0 ? undefined : contentsOf(last);
+  return actionOf(contentsOf(record), current, { isWrittenSince: last.revision !== deletedRevision });
 }
