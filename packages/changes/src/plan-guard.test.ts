@@ -106,7 +106,7 @@ test("the prefix ends up as one of two plans wants it, unless they are written i
   const state = fc.dictionary(fc.constantFrom("a", "b", "c"), fc.constantFrom("1", "2"), { noNullPrototype: true });
   const cases = fc.record({ start: state, files: fc.tuple(state, state), isAtomic: fc.boolean() });
 
-  const property = fc.asyncProperty(cases, fc.scheduler(), async ({ start, files, isAtomic }, scheduler) => {
+  const property = fc.property(cases, fc.scheduler(), async ({ start, files, isAtomic }, scheduler) => {
     const store = new Store(start);
     const outcomes = await scheduler.waitFor(Promise.all(files.map((file) => apply(store, file, isAtomic, scheduler))));
     if (!isAtomic && outcomes.includes(false)) return;

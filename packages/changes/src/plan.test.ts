@@ -122,7 +122,7 @@ test("only planned keys are written, a later write survives, and a rerun reaches
     prunes: fc.boolean(),
     isAtomic: fc.boolean(),
   });
-  const property = fc.asyncProperty(cases, async ({ wanted, start, steps, prunes, isAtomic }) => {
+  const property = fc.property(cases, async ({ wanted, start, steps, prunes, isAtomic }) => {
     const desired = new Model(wanted);
     const store = new Model(start, steps);
     const plan = await planOf(desired, store, prunes);

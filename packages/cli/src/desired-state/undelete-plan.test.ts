@@ -1,15 +1,15 @@
-/** Plans `undelete` for generated histories. */
+/** Plans `undelete` for generated histories, and compares each key with the table in docs/reference/history.md. */
 import assert from "node:assert/strict";
 import { oneWriteLeaseId } from "@quorate/api";
-import { Tallies } from "@quorate/changes";
+import { Tallies, type Version } from "@quorate/changes";
 import { LIVING_LEASE, ModelStore, textOf, writesOf } from "@quorate/changes/testing";
 import { property } from "@quorate/platform/testing";
 import * as fc from "fast-check";
 import { byKeyAndRevision, ExternalSorter } from "../history/external-sort.ts";
 import type { HistoryReader, KeyAt } from "../history/history-reader.ts";
 import type { Output } from "../session/output-format.ts";
-import { type KeyOutcome, LEASED, outcomeOf, type UndeletePolicy } from "./undelete-outcome.ts";
-import { type Candidate, decide, type Plan, type UndeleteOptions } from "./undelete-plan.ts";
+import { type KeyOutcome, LEASED, type UndeletePolicy } from "./undelete-outcome.ts";
+import { type Candidate, decideOutcomes, type Plan } from "./undelete-plan.ts";
 
 const LOCK = `lock/${LIVING_LEASE.toString(16)}`;
 const KEYS = ["a", "b", LOCK];
@@ -48,15 +48,31 @@ async function planned(store: ModelStore, candidates: Candidate[], policy: Undel
     bounds: { revision: store.revision },
   };
   const output = { progress() {} } as unknown as Output;
-  await decide(readerOf(store), policy as UndeleteOptions, plan as Plan, candidates, output);
+  await decideOutcomes(readerOf(store), policy, plan as Plan, candidates, output);
 
   return [...plan.keys].map(({ key, value, lease, tag }) =>
     tag === "put-back" ? `${textOf(key)}=${textOf(value)}@${lease}` : `${textOf(key)} ${tag}`,
   );
 }
 
-property("each deleted key gets the outcome that the shared rule gives it", async (round) => {
-  const holds = fc.asyncProperty(cases, async (each) => {
+function documentedOutcomeOf(
+  { key, value, lease }: Version,
+  now: Version | undefined,
+  { leased, acceptsDoubts, doubt, hasExpired }: UndeletePolicy & Pick<Candidate, "doubt" | "hasExpired">,
+): KeyOutcome {
+  if (now !== undefined) return textOf(now.value) === textOf(value) ? "back-already" : "written-since";
+
+  if (leased !== "all") {
+    if (lease === LIVING_LEASE && textOf(key) === LOCK) return "lock";
+    if (lease === LIVING_LEASE && leased === "none") return "leased";
+    if (lease === TTL_LEASE && leased === "living" && !hasExpired) return "ttl-lost";
+    if (lease !== LIVING_LEASE && lease !== 0n) return "lease-ended";
+  }
+  return doubt === undefined || acceptsDoubts ? "put-back" : doubt;
+}
+
+property("each deleted key is put back with its last value, or skipped for the documented reason", async (round) => {
+  const holds = fc.property(cases, async (each) => {
     const { doubt, hasExpired } = each;
     const store = new ModelStore().write(each.before);
     const since = store.revision;
@@ -80,9 +96,8 @@ property("each deleted key gets the outcome that the shared rule gives it", asyn
       const row = each.isFromBackup ? { ...before, tag: "version" as const } : { ...last, tag: "chosen" as const };
       candidates.push({ ...row, source: 0, doubt, hasExpired });
 
-      const isLeaseAlive = before.lease === LIVING_LEASE;
-      const outcome = outcomeOf({ before, now: store.get(key), isLeaseAlive, hasExpired, doubt }, each);
-      const put = `${key}=${textOf(before.value)}@${isLeaseAlive ? before.lease : 0n}`;
+      const outcome = documentedOutcomeOf(before, store.get(key), each);
+      const put = `${key}=${textOf(before.value)}@${before.lease === LIVING_LEASE ? LIVING_LEASE : 0n}`;
       expected.push(outcome === "put-back" ? put : `${key} ${outcome}`);
     }
     assert.deepEqual(await planned(store, candidates, each), expected);

@@ -12,12 +12,10 @@
  *
  * A finished plan contains all values, so a later compaction cannot affect it.
  */
-import { isOneWriteLease } from "@quorate/api";
 import type { Stamp } from "@quorate/api/messages";
 import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { type Change, Tallies } from "@quorate/changes";
 import { methods } from "@quorate/client/cluster";
-import { isWaiterKey } from "@quorate/client/wait-queue";
 import type { KeyRange } from "../command/input-parsing.ts";
 import { gapText, type StoredFile } from "../history/backup-reader.ts";
 import { selectBackups, selectPeriod, UNSEEN_TEXT } from "../history/backup-selection.ts";
@@ -29,37 +27,14 @@ import { hidesChanges, type VisitPast, visitPast } from "../history/past-revisio
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "../history/time-range.ts";
 import { counted, type Output } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
+import { type DeletedKey, type KeyOutcome, outcomeOf, type UndeletePolicy } from "./undelete-outcome.ts";
 
-/** The values of --leased. That flag decides whether deleted keys that had a lease are restored. */
-export const LEASED = ["none", "living", "all"] as const;
-
-export interface UndeleteOptions {
+export interface UndeleteOptions extends UndeletePolicy {
   readonly range: KeyRange;
   readonly boundaries: Boundaries;
   /** Only deletions by this user or client address are undone; null means all deletions. */
   readonly by: string | null;
-  readonly leased: (typeof LEASED)[number];
-  /** If true, no key is held back. */
-  readonly acceptsDoubts: boolean;
 }
-
-/**
- * What `undelete` does with a deleted key. The first value means that the key is restored; the other values are reasons
- * to skip it. JSON output calls this "fate".
- */
-export type KeyOutcome =
-  | "put-back"
-  | "written-since"
-  | "back-already"
-  | "lease-ended"
-  | "ttl-lost"
-  | "leased"
-  | "lock"
-  | "being-deleted"
-  | "maybe-stale"
-  | "undated"
-  | "unchecked"
-  | "too-large";
 
 export interface BackupsRead {
   /**
@@ -108,11 +83,7 @@ export interface Plan {
 type Found = "chosen" | "expired" | "undated" | "passed" | "version";
 
 /** A key's version before its last deletion, or else that deletion. */
-export interface Candidate extends Row<Found> {
-  /** Why it must not be put back unasked. */
-  readonly doubt?: "maybe-stale" | "undated" | undefined;
-  readonly hasExpired?: boolean;
-}
+export interface Candidate extends Row<Found>, Pick<DeletedKey, "doubt" | "hasExpired"> {}
 
 /** The part of a plan that says what was deleted, and how sure that is. */
 interface Findings extends Pick<Plan, "period" | "bounds" | "backups" | "historyRevision"> {
@@ -149,7 +120,7 @@ export async function planOf(
       : findInHistory(session, reader, options, lists, output));
     const sums = { sizeBytes: 0, leased: 0, unleased: 0, young: 0 };
     const plan: Plan = { ...findings, chosen, unsure, keys, tallies: new Tallies(), sums };
-    if (reader !== null) await decide(reader, options, plan, candidatesOf(lists, findings), output);
+    if (reader !== null) await decideOutcomes(reader, options, plan, candidatesOf(lists, findings), output);
     return plan;
   } catch (error) {
     keys.close();
@@ -294,9 +265,10 @@ function doubtAbout({ modRevision, tag }: Row<Found>, findings: Findings): Candi
   return isPlaced ? undefined : "undated";
 }
 
-export async function decide(
+/** Reads what the candidates lack, and adds each to `plan` with its outcome. Rejects with StoreError. */
+export async function decideOutcomes(
   reader: HistoryReader,
-  options: UndeleteOptions,
+  policy: UndeletePolicy,
   plan: Plan,
   candidates: Iterable<Candidate>,
   output: Output,
@@ -316,32 +288,32 @@ export async function decide(
   for await (const batch of reader.read(candidates, readsOf)) {
     const ids = batch.flatMap(([row, [now, before = row]]) => (now === undefined ? [before.lease] : []));
     await lookUpLeases(reader, ids, leases);
+
     for (const [row, [now, before = row]] of batch) {
-      if (row.tag === "passed") skip("written-since", now ?? row);
-      // Nothing to restore: the key was created and deleted in one transaction, or the key from the backup was never
-      // deleted.
-      else if (before.createRevision === 0 || now?.createRevision === before.createRevision) continue;
-      else if (now !== undefined) skip(outcomeOfExistingKey(now, before), now);
-      else {
-        const isAlive = leases.get(before.lease) === true;
-        const outcome = outcomeOfMissingKey(before, isAlive, options.leased);
-        if (outcome !== "put-back") {
-          const wasCutShort = outcome === "lease-ended" && !row.hasExpired && options.leased !== "none";
-          skip(wasCutShort ? outcomeOfEndedLease(before.lease) : outcome, before);
-          continue;
-        }
-        if (row.doubt !== undefined && !options.acceptsDoubts) {
-          skip(row.doubt, before);
-          continue;
-        }
-        keys.add({ ...before, lease: isAlive ? before.lease : 0n }, outcome, row.source);
-        tallies.add(outcome, before);
-        sums.sizeBytes += before.key.length + before.value.length;
-        if (before.lease !== 0n) sums[isAlive ? "leased" : "unleased"]++;
-        if (before.createRevision >= period.firstSureRevision && row.source === 0) sums.young++;
-        if (row.source > 0) plan.backups!.read[row.source - 1]!.keyCount++;
+      if (row.tag === "passed") {
+        skip("written-since", now ?? row);
+        continue;
       }
+
+      // The key was created and deleted in one transaction, or the key from the backup was never deleted.
+      const hasNothingToRestore = before.createRevision === 0 || now?.createRevision === before.createRevision;
+      if (hasNothingToRestore) continue;
+
+      const isLeaseAlive = leases.get(before.lease) === true;
+      const outcome = outcomeOf({ before, now, isLeaseAlive, hasExpired: row.hasExpired, doubt: row.doubt }, policy);
+      if (outcome !== "put-back") {
+        skip(outcome, now ?? before);
+        continue;
+      }
+
+      keys.add({ ...before, lease: isLeaseAlive ? before.lease : 0n }, outcome, row.source);
+      tallies.add(outcome, before);
+      sums.sizeBytes += before.key.length + before.value.length;
+      if (before.lease !== 0n) sums[isLeaseAlive ? "leased" : "unleased"]++;
+      if (before.createRevision >= period.firstSureRevision && row.source === 0) sums.young++;
+      if (row.source > 0) plan.backups!.read[row.source - 1]!.keyCount++;
     }
+
     count += batch.length;
     output.progress(() => `reading the values: ${counted(count)}`);
   }
@@ -373,33 +345,6 @@ export function withRefusals(plan: Plan, judge: (row: Row) => KeyOutcome): Plan 
   }
   plan.keys.close();
   return { ...plan, keys };
-}
-
-/** For a key that a client has deleted. A one-write lease ends with its key, and would otherwise have gone on. */
-export function outcomeOfEndedLease(lease: bigint): KeyOutcome {
-  return isOneWriteLease(lease) ? "ttl-lost" : "lease-ended";
-}
-
-function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, "value">): KeyOutcome {
-  return Buffer.compare(now.value, before.value) === 0 ? "back-already" : "written-since";
-}
-
-/**
- * Decides whether to restore a deleted key that does not currently exist. Keys with a lease need care:
- * - Such a key represents a running process. If it were restored without the lease, it would never expire.
- * - A waiter's key for a lock or election is not restored. It is recognized by the lease ID at the end of its name. Its
- *   owner has stopped waiting, so the key would block all other waiters for as long as the lease lives.
- */
-function outcomeOfMissingKey(
-  { key, lease }: Pick<Row, "key" | "lease">,
-  isAlive: boolean,
-  leased: UndeleteOptions["leased"],
-): KeyOutcome {
-  if (lease === 0n || leased === "all") return "put-back";
-  if (!isAlive) return "lease-ended";
-  if (isWaiterKey({ key: Buffer.from(key).toString("latin1"), lease })) return "lock";
-
-  return leased === "living" ? "put-back" : "leased";
 }
 
 const LEASES_REMEMBERED = 10_000;

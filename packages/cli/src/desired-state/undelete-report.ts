@@ -22,7 +22,8 @@ import {
 } from "../session/output-format.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
 import { showCreations } from "./plan-diff.ts";
-import { type KeyOutcome, keysToRestore, type Plan } from "./undelete-plan.ts";
+import type { KeyOutcome } from "./undelete-outcome.ts";
+import { keysToRestore, type Plan } from "./undelete-plan.ts";
 import { undoLines } from "./undo-command.ts";
 
 const HELD = "(--allow-incomplete puts such keys back)";

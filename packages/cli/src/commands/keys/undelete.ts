@@ -13,11 +13,9 @@ import { rangeOfPrefix } from "../../command/input-parsing.ts";
 import { ALLOW_INCOMPLETE_FLAG, acceptsDoubts, failIfInDoubt, refuseIfInDoubt } from "../../desired-state/doubts.ts";
 import { isKubernetesObject } from "../../desired-state/kubernetes-guard.ts";
 import { ALL_KEYS_FLAG, placeText, prefixOf } from "../../desired-state/prefix-operand.ts";
+import { type KeyOutcome, LEASED, outcomeOfEndedLease } from "../../desired-state/undelete-outcome.ts";
 import {
-  type KeyOutcome,
   keysToRestore,
-  LEASED,
-  outcomeOfEndedLease,
   type Plan,
   planOf,
   type UndeleteOptions,
@@ -179,7 +177,8 @@ async function finish(task: Task, shown: Plan): Promise<void> {
 async function approve({ session, reader }: Task, shown: Plan): Promise<Plan> {
   const later = new LaterDeletions(reader, shown.historyRevision);
   try {
-    await later.started;
+    // After a compaction during the question, the plan may have the only copy of the values.
+    await later.watch();
     await confirmPlan(session.values, session.io);
 
     const deleted = await later.untilNow();
