@@ -1,8 +1,8 @@
-/** Merges generated histories, with leases, while another client writes. */
+/** Takes generated histories, with leases, through the steps of a merge, while another client writes. */
 import assert from "node:assert/strict";
 import { ERRORS } from "@quorate/api";
 import { type TxnRequest, writeOnce } from "@quorate/changes";
-import { ModelStore, StoreFailure, textOf, writesOf } from "@quorate/changes/testing";
+import { ENDED_LEASE, ModelStore, StoreFailure, textOf, writesOf } from "@quorate/changes/testing";
 import { StoreError } from "@quorate/client";
 import type { Cluster } from "@quorate/client/cluster";
 import {
@@ -12,14 +12,12 @@ import {
   isChosen,
   type KeyHistory,
   mergeStepOf,
-  sharedMergeStepOf,
   withVersion,
 } from "@quorate/lifecycle/disaster-recovery/merge-plan";
 import { property } from "@quorate/platform/testing";
 import { RpcError } from "@quorate/rpc";
 import * as fc from "fast-check";
 import { storeOf } from "../desired-state/write-run.ts";
-import { applyChange } from "./merge-lost-writes.ts";
 
 const KEYS = ["a", "b", "c"];
 const writes = writesOf(KEYS);
@@ -28,9 +26,7 @@ const cases = fc.record({
   ofCopy: writes,
   ofCluster: writes,
   meanwhile: writes.map((all) => all.slice(3)),
-  isForkKnown: fc.boolean(),
   overwrites: fc.boolean(),
-  createsMissing: fc.boolean(),
 });
 
 function clusterOf(store: ModelStore): Cluster {
@@ -47,42 +43,45 @@ function clusterOf(store: ModelStore): Cluster {
   return { call, timeoutMs: 0 } as unknown as Cluster;
 }
 
-function historyOf(store: ModelStore, key: string, fork: Fork | null): KeyHistory {
+function historyOf(store: ModelStore, key: string, fork: Fork): KeyHistory {
   const records = store.records.filter((record) => textOf(record.key) === key);
   return records.reduce((history, record) => withVersion(history, record, fork), emptyHistory(0));
 }
 
-/** A key that somebody has meanwhile given the copy's contents was a conflict. */
-const OLD_REASONS = {
-  applied: null,
-  already: "conflict",
-  conflict: "conflict",
-  "lease-ended": "expired",
-  "too-large": "tooLarge",
-};
+function contentsOf(store: ModelStore, key: string): string {
+  const version = store.get(key);
+  return version === undefined ? "absent" : `${textOf(version.value)}@${version.lease}`;
+}
 
-property("a merge plans and writes the same by the shared rule", async (round) => {
-  const holds = fc.asyncProperty(cases, async (each) => {
-    const storeAfter = (later: typeof each.shared) => new ModelStore().write(each.shared).write(later);
-    const fork = each.isForkKnown ? forkAt(storeAfter([]).revision) : null;
-    const copy = storeAfter(each.ofCopy);
-    const snapshot = storeAfter(each.ofCluster);
-    const byOld = storeAfter([...each.ofCluster, ...each.meanwhile]);
-    const byNew = storeAfter([...each.ofCluster, ...each.meanwhile]);
+property("a key ends as in the copy if only the copy has changed it, and a later write always stays", async (round) => {
+  const holds = fc.property(cases, async ({ shared, ofCopy, ofCluster, meanwhile, overwrites }) => {
+    const fork = forkAt(new ModelStore().write(shared).revision);
+    const copy = new ModelStore().write([...shared, ...ofCopy]);
+    const snapshot = new ModelStore().write([...shared, ...ofCluster]);
+    const cluster = new ModelStore().write([...shared, ...ofCluster, ...meanwhile]);
 
-    for (const name of KEYS) {
-      const histories = [historyOf(copy, name, fork), historyOf(snapshot, name, fork)] as const;
-      const step = mergeStepOf(...histories, fork);
-      assert.deepEqual(sharedMergeStepOf(...histories, fork), step);
-      if (step === null || !isChosen(step, each)) continue;
+    for (const key of KEYS) {
+      const before = contentsOf(cluster, key);
+      const modRevision = snapshot.get(key)?.modRevision ?? 0;
+      const isWrittenSince = (cluster.get(key)?.modRevision ?? 0) !== modRevision;
 
-      const version = copy.lastRecord(name)!;
-      const modRevision = snapshot.get(name)?.modRevision ?? 0;
-      const reason = await applyChange({ ...version, ...step, clusterRevision: modRevision }, clusterOf(byOld));
-      const outcome = await writeOnce({ ...version, modRevision, tag: step.change }, storeOf(clusterOf(byNew)));
-      assert.equal(OLD_REASONS[outcome], reason);
+      const step = mergeStepOf(historyOf(copy, key, fork), historyOf(snapshot, key, fork), fork);
+      if (step !== null && isChosen(step, { overwrites, createsMissing: false })) {
+        const change = { ...copy.lastRecord(key)!, modRevision, tag: step.change };
+        const outcome = await writeOnce(change, storeOf(clusterOf(cluster)));
+        const isMerged = outcome === "applied" || outcome === "already";
+        assert.equal(contentsOf(cluster, key), isMerged ? contentsOf(copy, key) : before);
+        assert.equal(outcome === "lease-ended", !isWrittenSince && change.lease === ENDED_LEASE);
+      }
+
+      const isChangedIn = (store: ModelStore): boolean => (store.lastRecord(key)?.modRevision ?? 0) > fork.shared;
+      const lease = (copy.get(key) ?? snapshot.get(key))?.lease ?? 0n;
+      const isLeftToHolder =
+        lease !== 0n && (copy.get(key) === undefined || (!overwrites && lease !== snapshot.get(key)?.lease));
+      const isKept = isWrittenSince || !isChangedIn(copy) || isLeftToHolder || lease === ENDED_LEASE;
+      if (isKept || (isChangedIn(snapshot) && !overwrites)) assert.equal(contentsOf(cluster, key), before);
+      else if (!isChangedIn(snapshot)) assert.equal(contentsOf(cluster, key), contentsOf(copy, key));
     }
-    assert.deepEqual(byNew.records, byOld.records);
   });
   await fc.assert(holds, round.runs(2000));
 });

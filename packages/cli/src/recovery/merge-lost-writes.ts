@@ -9,26 +9,32 @@
  *
  * The command is idempotent: a change that is already applied does not show up as a difference.
  */
-import { CompareResult, CompareTarget } from "@quorate/api";
-import { Cluster, methods, readEndpoints } from "@quorate/client/cluster";
+import { Tallies, type WriteOutcome, writeOnce } from "@quorate/changes";
+import { Cluster, readEndpoints } from "@quorate/client/cluster";
 import { nodePlatform } from "@quorate/client/machine";
 import type { RescueRevisions } from "@quorate/health";
 import { outlineOfSnapshot } from "@quorate/host/offline-tools";
 import type { Copy } from "@quorate/host/recovery/recovery-target";
 import { type AuthDifference, authDifferences } from "@quorate/lifecycle/disaster-recovery/auth-differences";
-import { type Choices, type Fork, forkAt, isChosen } from "@quorate/lifecycle/disaster-recovery/merge-plan";
-import { NO_BYTES } from "@quorate/platform";
+import {
+  type Choices,
+  type Fork,
+  forkAt,
+  isChosen,
+  type Obstacle,
+} from "@quorate/lifecycle/disaster-recovery/merge-plan";
+import { latin1Text, NO_BYTES } from "@quorate/platform/bytes";
 import { CommandError } from "../command/errors.ts";
 import { rangeOfPrefix } from "../command/input-parsing.ts";
 import { printLine } from "../command/output.ts";
 import { onlyAt } from "../connection/address-choice.ts";
 import { type Address, addressText, type Credentials } from "../connection/endpoint-client.ts";
-import { changesOf } from "../history/change-stream.ts";
-import { HistoryReader, isTxnTooLarge } from "../history/history-reader.ts";
+import { storeOf } from "../desired-state/write-run.ts";
+import { HistoryReader } from "../history/history-reader.ts";
+import { LaterDeletions } from "../history/later-deletions.ts";
 import { counted, displayText, valuePreview } from "../session/output-format.ts";
-import { errorKindOf } from "../session/session-command.ts";
 import { saveSnapshot } from "../session/snapshot-download.ts";
-import { type Change, Changes, findCommonRevision, type Sides, type Snapshot } from "./snapshot-diff.ts";
+import { findCommonRevision, type LostWrite, LostWrites, type Sides, type Snapshot } from "./snapshot-diff.ts";
 
 export interface MergeOptions extends Choices {
   readonly copy: Copy;
@@ -56,16 +62,17 @@ export interface MergeOptions extends Choices {
 
 const RPC_TIMEOUT_MS = 10_000;
 
-/** Why a change was not applied. */
-type Reason = NonNullable<Change["obstacle"]> | "expired" | "tooLarge";
+type Outcome = Obstacle | WriteOutcome;
+/** Why the cluster still lacks a change. */
+type Reason = Exclude<Outcome, "applied" | "already">;
 
 const REASONS: Readonly<Record<Reason, string>> = {
   conflict: "conflict: the cluster's key may be newer",
   missing: "conflict: the cluster may have deleted it",
   extra: "conflict: only the cluster has it, and the copy may have deleted it",
   lease: "left to the holder of its lease",
-  expired: "left out: the cluster lacks its lease",
-  tooLarge: "left out: too large for the cluster's --max-request-bytes",
+  "lease-ended": "left out: the cluster lacks its lease",
+  "too-large": "left out: too large for the cluster's --max-request-bytes",
 };
 
 export interface MergeResult {
@@ -90,14 +97,14 @@ export async function mergeCopy(options: MergeOptions): Promise<MergeResult | nu
   const open = async (path: string): Promise<Snapshot> => ({ path, ...(await outlineOfSnapshot(path)) });
   const snapshots = { copy: await open(copy.snapshotPath), cluster: await open(scratchPath) };
   const fork = await forkOf(snapshots, options);
-  const changes = new Changes();
+  const changes = new LostWrites();
   try {
     await changes.find(snapshots, fork);
     const auth = authDifferences(snapshots.copy.auth, snapshots.cluster.auth, rescue?.sharedAuthVersion);
     show(changes, auth, fork, options);
     if (!(await options.confirmPlan())) return null;
-    const { appliedCount, reasons } = await apply(changes, history, snapshots.cluster.revision, options);
-    return { appliedCount, left: leftOf(reasons, auth) };
+    const outcomes = await apply(changes, history, snapshots.cluster.revision, options);
+    return { appliedCount: outcomes.count("applied"), left: leftOf(outcomes, auth) };
   } finally {
     changes.close();
   }
@@ -124,7 +131,7 @@ async function forkOf(snapshots: Sides<Snapshot>, options: MergeOptions): Promis
   return { ...forkAt(afterRevision), isAssumed: true };
 }
 
-function show(changes: Changes, auth: readonly AuthDifference[], fork: Fork | null, options: MergeOptions): void {
+function show(changes: LostWrites, auth: readonly AuthDifference[], fork: Fork | null, options: MergeOptions): void {
   const { path, revision } = options.copy;
   printLine(
     fork === null
@@ -145,7 +152,7 @@ function show(changes: Changes, auth: readonly AuthDifference[], fork: Fork | nu
 }
 
 /** Formats one change. A value that is not applied is printed in full, so that the operator can put it by hand. */
-function lineOf({ change, key, value }: Change, reason: Reason | null, isApplied: boolean): string {
+function lineOf({ change, key, value }: LostWrite, reason: Reason | null, isApplied: boolean): string {
   const shown = change === "put" ? `  ${isApplied ? valuePreview(value) : displayText(value)}` : "";
   const remark = reason === null ? "" : `  (${isApplied ? "applied as the flags say" : REASONS[reason]})`;
   return `  ${change.padEnd(6)}  ${displayText(key)}${shown}${remark}`;
@@ -158,74 +165,50 @@ function authText(difference: AuthDifference): string {
   return `${kind} ${displayText(name)}: ${what === "copy" || what === "cluster" ? `only in the ${what}` : `different ${what}`}`;
 }
 
-/**
- * How often to read the cluster's recent deletions while lost writes are being applied. A key that was absent from the
- * cluster's snapshot is put only if it is still absent. That compare also succeeds if a client has meanwhile created
- * and deleted the key, so such deletions have to be read from the cluster's history.
- */
+/** How often the cluster's recent deletions are read while keys are being created. */
 const DELETIONS_EVERY_MS = 1000;
 
+/** Applies the chosen changes one by one, in their original order. Rejects with StoreError. */
 async function apply(
-  changes: Changes,
+  changes: LostWrites,
   history: HistoryReader,
   snapshotRevision: number,
   choices: Choices,
-): Promise<{ appliedCount: number; reasons: Reason[] }> {
-  const reasons: Reason[] = [];
-  const deletions = { revision: snapshotRevision, readMs: Number.NEGATIVE_INFINITY };
-  let appliedCount = 0;
+): Promise<Tallies<Outcome>> {
+  const outcomes = new Tallies<Outcome>();
+  const store = storeOf(history.cluster);
+  const later = new LaterDeletions(history, snapshotRevision, (key) => changes.has(key));
+  let deleted: ReadonlySet<string> = new Set();
+  let readMs = Number.NEGATIVE_INFINITY;
+
   for (const change of changes) {
     if (!isChosen(change, choices)) {
-      reasons.push(change.obstacle!);
+      outcomes.add(change.obstacle!, change);
       continue;
     }
-    if (change.clusterRevision === 0 && performance.now() - deletions.readMs > DELETIONS_EVERY_MS) {
-      const stretch = { firstRevision: deletions.revision + 1, lastRevision: (await history.header()).revision };
-      for await (const deleted of changesOf(history, { ...stretch, isDeletionsOnly: true })) {
-        for (const { key } of deleted) changes.noteDeletion(key);
-      }
-      deletions.revision = stretch.lastRevision;
-      deletions.readMs = performance.now();
+
+    const isCreation = change.modRevision === 0;
+    if (isCreation && performance.now() - readMs > DELETIONS_EVERY_MS) {
+      deleted = await later.untilNow();
+      readMs = performance.now();
     }
-    const reason = changes.isDeletedSince(change.key) ? "conflict" : await applyChange(change, history.cluster);
-    if (reason === null) appliedCount++;
-    else {
-      reasons.push(reason);
-      printLine(lineOf(change, reason, false));
-    }
+
+    const outcome = isCreation && deleted.has(latin1Text(change.key)) ? "conflict" : await writeOnce(change, store);
+    outcomes.add(outcome, change);
+    if (outcome !== "applied" && outcome !== "already") printLine(lineOf(change, outcome, false));
   }
-  return { appliedCount, reasons };
+  return outcomes;
 }
 
-/**
- * Applies one change with a compare-and-swap. Resolves with null on success, or with the reason for skipping it.
- * Rejects with StoreError.
- */
-export async function applyChange(planned: Change, cluster: Cluster): Promise<Reason | null> {
-  const { change, key, value, lease, clusterRevision: modRevision } = planned;
-  try {
-    const { succeeded } = await cluster.call(methods.txn, {
-      compare: [{ key, target: CompareTarget.MOD, result: CompareResult.EQUAL, modRevision }],
-      success: [change === "put" ? { requestPut: { key, value, lease } } : { requestDeleteRange: { key } }],
-    });
-    return succeeded ? null : "conflict";
-  } catch (error) {
-    if (isTxnTooLarge(error)) return "tooLarge";
-    if (errorKindOf(error) === "LeaseNotFound") return "expired";
-    throw error;
-  }
-}
-
-function leftOf(reasons: readonly Reason[], auth: readonly AuthDifference[]): string[] {
+function leftOf(outcomes: Tallies<Outcome>, auth: readonly AuthDifference[]): string[] {
   const clause = (reason: Reason, text: string): string[] => {
-    const count = reasons.filter((each) => each === reason).length;
-    return count === 0 ? [] : [`${counted(count)} ${text}`];
+    return outcomes.has(reason) ? [`${counted(outcomes.count(reason))} ${text}`] : [];
   };
   return [
     ...clause("conflict", "in conflict (--overwrite takes the copy's side)"),
     ...clause("missing", "that the cluster may have deleted (--create-missing or --overwrite creates such keys)"),
     ...clause("extra", 'that only the cluster has (no flag deletes such keys; "quorate del" does)'),
-    ...clause("tooLarge", "too large for the cluster"),
+    ...clause("too-large", "too large for the cluster"),
     ...(auth.length === 0
       ? []
       : [`${counted(auth.length, "difference")} of users and roles (repeat the changes that you want by hand)`]),

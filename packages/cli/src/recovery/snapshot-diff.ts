@@ -6,6 +6,7 @@
  * keys, not with the size of the databases.
  */
 import { createHash } from "node:crypto";
+import type { Change } from "@quorate/changes";
 import { type SnapshotOutline, visitSnapshotRecords } from "@quorate/host/offline-tools";
 import {
   commonRevision,
@@ -28,14 +29,8 @@ export interface Snapshot extends SnapshotOutline {
   readonly path: string;
 }
 
-export interface Change extends MergeStep {
-  readonly key: Uint8Array;
-  /** The value to put; empty if the change deletes the key. */
-  readonly value: Uint8Array;
-  readonly lease: bigint;
-  /** The key's mod revision in the cluster's snapshot; 0 if the key does not exist there. */
-  readonly clusterRevision: number;
-}
+/** Its `modRevision` is the key's in the cluster's snapshot. A deletion has an empty value. */
+export interface LostWrite extends Change, MergeStep {}
 
 /**
  * The maximum number of revisions that are compared between the two snapshots. It bounds the memory used for the
@@ -67,13 +62,19 @@ export async function findCommonRevision({ copy, cluster }: Sides<Snapshot>): Pr
 /** A key version with its position in the snapshot file. The position also orders the versions within one revision. */
 type NumberedVersion = KeyVersion & { readonly position: number };
 
-type Planned = Omit<Change, "key" | "value"> & { readonly position: number | undefined; isDeletedSince: boolean };
+interface Planned {
+  readonly step: MergeStep;
+  /** Of the copy's last version of the key. */
+  readonly position: number | undefined;
+  /** The key's mod revision in the cluster's snapshot; 0 if the key does not exist there. */
+  readonly clusterRevision: number;
+}
 
 /**
  * The changes that an old copy of the data has and the running cluster lacks, in their original revision order. May be
  * iterated more than once.
  */
-export class Changes implements Iterable<Change> {
+export class LostWrites implements Iterable<LostWrite> {
   readonly #planned = new Map<string, Planned>();
   readonly #rows = new ExternalSorter<"">((a, b) => a.modRevision - b.modRevision || Buffer.compare(a.key, b.key));
 
@@ -87,29 +88,27 @@ export class Changes implements Iterable<Change> {
       if (step === null) return;
       const { modRevision = 0, lease = 0n, position } = (copy.last as NumberedVersion | undefined) ?? {};
       const clusterRevision = cluster.last?.createRevision ? cluster.last.modRevision : 0;
-      this.#planned.set(latin1Text(key), { ...step, lease, position, clusterRevision, isDeletedSince: false });
+      this.#planned.set(latin1Text(key), { step, position, clusterRevision });
       if (step.change === "delete") this.#rows.add({ key, value: NO_BYTES, modRevision, createRevision: 0, lease }, "");
     });
     let position = 0;
     await visitSnapshotRecords(snapshots.copy.path, (record) => {
       const planned = this.#planned.get(latin1Text(record.key));
-      if (planned?.change === "put" && planned.position === position) this.#rows.add(record, "");
+      if (planned?.step.change === "put" && planned.position === position) this.#rows.add(record, "");
       position++;
     });
   }
 
-  /** Records that the cluster has deleted the key since the cluster's snapshot was taken. */
-  noteDeletion(key: Uint8Array): void {
-    const planned = this.#planned.get(latin1Text(key));
-    if (planned !== undefined) planned.isDeletedSince = true;
+  /** `key` is Latin-1 text. */
+  has(key: string): boolean {
+    return this.#planned.has(key);
   }
 
-  isDeletedSince(key: Uint8Array): boolean {
-    return this.#planned.get(latin1Text(key))!.isDeletedSince;
-  }
-
-  *[Symbol.iterator](): Iterator<Change> {
-    for (const { key, value } of this.#rows) yield { ...this.#planned.get(latin1Text(key))!, key, value };
+  *[Symbol.iterator](): Iterator<LostWrite> {
+    for (const row of this.#rows) {
+      const { step, clusterRevision } = this.#planned.get(latin1Text(row.key))!;
+      yield { ...row, ...step, tag: step.change, modRevision: clusterRevision };
+    }
   }
 
   close(): void {

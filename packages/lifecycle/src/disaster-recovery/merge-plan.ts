@@ -25,7 +25,7 @@
  * - each change in the copy is applied or reported, unless the cluster already has its result;
  * - no flag deletes a key that the copy is not known to have deleted, or that is attached to a lease in the cluster.
  */
-import { actionOf } from "@quorate/changes";
+import { actionOf, hasSameContents } from "@quorate/changes";
 import type { RescueRevisions } from "@quorate/health";
 import { assert } from "@quorate/platform";
 
@@ -146,28 +146,21 @@ export interface MergeStep {
 export function mergeStepOf(copy: KeyHistory, cluster: KeyHistory, fork: Fork | null): MergeStep | null {
   assert(fork === null || (fork.shared <= fork.rescued && fork.rescued <= fork.first), "a rescue only adds revisions");
   const [wanted, current] = [existing(copy.last), existing(cluster.last)];
-  if (hasSameContents(wanted, current)) return null;
-  const found = fork === null ? withoutFork(copy, cluster) : afterFork(copy, cluster, fork);
-  if (found === "unchanged") return null;
-  const change = wanted === undefined ? "delete" : "put";
-  const lease = (wanted ?? current)!.lease;
-  if (lease !== 0n && (change === "delete" || lease !== current?.lease)) return { change, obstacle: "lease" };
-  const isLeftAlone = fork !== null && (cluster.last?.modRevision ?? 0) <= fork.first;
-  assert(found !== null || isLeftAlone, "a write of the cluster is replaced only as a conflict");
-  return { change, obstacle: found };
-}
 
-/** Like {@link mergeStepOf}, by the rule of the package `changes`. */
-export function sharedMergeStepOf(copy: KeyHistory, cluster: KeyHistory, fork: Fork | null): MergeStep | null {
-  const [wanted, current] = [existing(copy.last), existing(cluster.last)];
+  // A put of the copy may keep the key's lease or remove it, but not attach another.
   const allowsLease = wanted !== undefined && (wanted.lease === 0n || wanted.lease === current?.lease);
   const action = actionOf(wanted, current, { allowsLease });
   if (action === "same") return null;
 
-  const verdict = fork === null ? withoutFork(copy, cluster) : afterFork(copy, cluster, fork);
-  if (verdict === "unchanged") return null;
+  const found = fork === null ? withoutFork(copy, cluster) : afterFork(copy, cluster, fork);
+  if (found === "unchanged") return null;
 
-  return { change: wanted === undefined ? "delete" : "put", obstacle: action === "leased" ? "lease" : verdict };
+  const change = wanted === undefined ? "delete" : "put";
+  if (action === "leased") return { change, obstacle: "lease" };
+
+  const isLeftAlone = fork !== null && (cluster.last?.modRevision ?? 0) <= fork.first;
+  assert(found !== null || isLeftAlone, "a write of the cluster is replaced only as a conflict");
+  return { change, obstacle: found };
 }
 
 /**
@@ -241,9 +234,4 @@ export function isChosen({ change, obstacle }: MergeStep, { overwrites, createsM
 
 function existing(version: KeyVersion | undefined): KeyVersion | undefined {
   return version?.createRevision === 0 ? undefined : version;
-}
-
-function hasSameContents(a: KeyVersion | undefined, b: KeyVersion | undefined): boolean {
-  if (a === undefined || b === undefined) return a === b;
-  return a.lease === b.lease && Buffer.compare(a.value, b.value) === 0;
 }
