@@ -56,7 +56,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   "host/src/witness/s3-": "@aws-sdk/client-s3",
   server:
     "platform protobuf api raft wal mvcc auth membership health rpc certificates gateway member backups lifecycle host bcryptjs jose node:*",
-  console: "platform api health kubernetes key-files changes preact uplot",
+  console: "platform api health kubernetes key-files changes diff preact uplot",
   client: "platform protobuf api rpc node:buffer{isUtf8} node:stream{Duplex}",
   "client/src/machine": "platform api rpc certificates node:*",
   "etcd3-api": "platform api rpc client node:events",

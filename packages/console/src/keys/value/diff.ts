@@ -1,7 +1,8 @@
 /**
- * Computes a minimal line diff (Myers, "An O(ND) Difference Algorithm and Its Variations", 1986). Very different texts
- * would take too long, so beyond a limit the whole differing part counts as replaced.
+ * Lays out the minimal diff of two values for a side-by-side view. Very different texts would take too long, so beyond a
+ * limit the whole differing part counts as replaced.
  */
+import { diffArrays } from "diff";
 import { countText } from "../../components/number-format.ts";
 
 export interface Line {
@@ -17,44 +18,35 @@ export interface LinePair {
   readonly isSame: boolean;
 }
 
-/** The maximum edit distance searched. Memory grows with its square: 4 MB at this value. */
+/** A stretch of lines or characters that both sides have. */
+interface Run {
+  readonly aAt: number;
+  readonly bAt: number;
+  readonly length: number;
+}
+
+/** The maximum edit distance searched. The time grows with its square. */
 const CHANGES_MAX = 1000;
 
 export function compareLines(left: string, right: string): readonly LinePair[] {
   const a = linesOf(left);
   const b = linesOf(right);
-  let start = 0;
-  while (start < a.length && start < b.length && a[start] === b[start]) start++;
-  let aEnd = a.length;
-  let bEnd = b.length;
-  while (aEnd > start && bEnd > start && a[aEnd - 1] === b[bEnd - 1]) {
-    aEnd--;
-    bEnd--;
-  }
+  const { start, end } = sharedEnds(a, b);
+  const runs = [
+    { aAt: 0, bAt: 0, length: start },
+    ...sharedRuns(a.slice(start, a.length - end), b.slice(start, b.length - end), start),
+    { aAt: a.length - end, bAt: b.length - end, length: end },
+  ];
+
   const pairs: LinePair[] = [];
   let i = 0;
   let j = 0;
-  const addSame = (until: number): void => {
-    for (; i < until; i++, j++) pairs.push({ left: lineOf(a, i), right: lineOf(b, j), isSame: true });
-  };
-  const addChanged = (aUntil: number, bUntil: number): void => {
-    while (i < aUntil || j < bUntil) {
-      const pair = {
-        left: i < aUntil ? lineOf(a, i++) : null,
-        right: j < bUntil ? lineOf(b, j++) : null,
-        isSame: false,
-      };
-      pairs.push(pair);
+  for (const { aAt, bAt, length } of runs) {
+    while (i < aAt || j < bAt) {
+      pairs.push({ left: i < aAt ? lineOf(a, i++) : null, right: j < bAt ? lineOf(b, j++) : null, isSame: false });
     }
-  };
-  for (const [aAt, bAt] of sharedLines(a.slice(start, aEnd), b.slice(start, bEnd))) {
-    if (i < start) addSame(start);
-    addChanged(start + aAt, start + bAt);
-    addSame(start + aAt + 1);
+    while (i < aAt + length) pairs.push({ left: lineOf(a, i++), right: lineOf(b, j++), isSame: true });
   }
-  if (i < start) addSame(start);
-  addChanged(aEnd, bEnd);
-  addSame(a.length);
   return pairs;
 }
 
@@ -67,45 +59,17 @@ function lineOf(lines: readonly string[], index: number): Line {
   return { number: index + 1, text: lines[index]! };
 }
 
-/** Returns the index pairs of the unchanged lines, in order. */
-function sharedLines(a: readonly string[], b: readonly string[]): [number, number][] {
-  const most = Math.min(a.length + b.length, CHANGES_MAX);
-  // `reached` has one entry per diagonal of Myers' edit graph: the furthest index in `a` reached on that diagonal. A
-  // diagonal's number is the index in `a` minus the index in `b`. Diagonal 0 is stored at `middle`.
-  const middle = most + 1;
-  const reached = new Int32Array(2 * most + 3);
-  const steps: Int32Array[] = [];
-  for (let changes = 0; changes <= most; changes++) {
-    steps.push(reached.slice(middle - changes - 1, middle + changes + 2));
-    for (let diagonal = -changes; diagonal <= changes; diagonal += 2) {
-      const at = middle + diagonal;
-      const isAdded = diagonal === -changes || (diagonal !== changes && reached[at - 1]! < reached[at + 1]!);
-      let x = isAdded ? reached[at + 1]! : reached[at - 1]! + 1;
-      while (x < a.length && x - diagonal < b.length && a[x] === b[x - diagonal]) x++;
-      reached[at] = x;
-      if (x >= a.length && x - diagonal >= b.length) return backtrack(steps, a.length, b.length);
-    }
+/** Returns the runs in order, or none beyond the limit. Their positions count from `offset`. */
+function sharedRuns(a: string[], b: string[], offset: number): Run[] {
+  const runs: Run[] = [];
+  let aAt = offset;
+  let bAt = offset;
+  for (const { added, removed, count } of diffArrays(a, b, { maxEditLength: CHANGES_MAX }) ?? []) {
+    if (!added && !removed) runs.push({ aAt, bAt, length: count });
+    if (!added) aAt += count;
+    if (!removed) bAt += count;
   }
-  return [];
-}
-
-/** Traces the recorded steps of Myers' algorithm backward, from the end of both texts, to find the unchanged lines. */
-function backtrack(steps: readonly Int32Array[], aLength: number, bLength: number): [number, number][] {
-  const shared: [number, number][] = [];
-  let x = aLength;
-  let y = bLength;
-  for (let changes = steps.length - 1; changes >= 0; changes--) {
-    const reached = steps[changes]!;
-    const at = changes + 1 + x - y;
-    const diagonal = x - y;
-    const isAdded = diagonal === -changes || (diagonal !== changes && reached[at - 1]! < reached[at + 1]!);
-    const beforeX = changes === 0 ? 0 : isAdded ? reached[at + 1]! : reached[at - 1]!;
-    const beforeY = changes === 0 ? 0 : beforeX - (isAdded ? diagonal + 1 : diagonal - 1);
-    while (x > beforeX && y > beforeY) shared.push([--x, --y]);
-    x = beforeX;
-    y = beforeY;
-  }
-  return shared.reverse();
+  return runs;
 }
 
 /** The number of context lines around a change. */
@@ -143,11 +107,15 @@ const APART_CHARACTERS = 40;
 
 /** Splits two lines into pieces. Long unchanged pieces are shortened, and changed ones never. */
 export function compareCharacters(left: string, right: string): readonly Piece[] {
-  const { start, end } = sharedEnds(left, right);
+  let { start, end } = sharedEnds(left, right);
+  // Do not split a surrogate pair.
+  if (/[\ud800-\udbff]/.test(left[start - 1] ?? "")) start--;
+  if (/[\udc00-\udfff]/.test(left[left.length - end] ?? "")) end--;
+
   const a = [...left.slice(start, left.length - end)];
   const b = [...right.slice(start, right.length - end)];
   const isWorthSplitting = Math.min(a.length, b.length) > AROUND_CHARACTERS;
-  const runs = isWorthSplitting ? sharedRuns(a, b).filter(({ length }) => length >= APART_CHARACTERS) : [];
+  const runs = isWorthSplitting ? sharedRuns(a, b, 0).filter(({ length }) => length >= APART_CHARACTERS) : [];
 
   const pieces = [samePiece(left.slice(0, start))];
   let aFrom = 0;
@@ -171,18 +139,6 @@ function samePiece(whole: string): Piece {
   return { left: text, right: text, isSame: true };
 }
 
-/** Returns the stretches that both sides have, in order. */
-function sharedRuns(a: readonly string[], b: readonly string[]): { aAt: number; bAt: number; length: number }[] {
-  const runs: { aAt: number; bAt: number; length: number }[] = [];
-  for (const [aAt, bAt] of sharedLines(a, b)) {
-    const last = runs.at(-1);
-    const continuesLast = last !== undefined && last.aAt + last.length === aAt && last.bAt + last.length === bAt;
-    if (continuesLast) last.length++;
-    else runs.push({ aAt, bAt, length: 1 });
-  }
-  return runs;
-}
-
 /** Pairs lines by their position, for lines that begin with their offset. */
 export function compareInPlace(a: readonly string[], b: readonly string[]): readonly LinePair[] {
   return Array.from({ length: Math.max(a.length, b.length) }, (_, i) => ({
@@ -192,16 +148,13 @@ export function compareInPlace(a: readonly string[], b: readonly string[]): read
   }));
 }
 
-/** Returns the lengths of the common prefix and the common suffix of two lines. */
-function sharedEnds(a: string, b: string): { readonly start: number; readonly end: number } {
+/** Returns the lengths of the common prefix and the common suffix of two lines, or of two lists of lines. */
+function sharedEnds(a: ArrayLike<string>, b: ArrayLike<string>): { readonly start: number; readonly end: number } {
   const shorter = Math.min(a.length, b.length);
   let start = 0;
   while (start < shorter && a[start] === b[start]) start++;
   let end = 0;
   while (end < shorter - start && a[a.length - 1 - end] === b[b.length - 1 - end]) end++;
-  // Do not split a surrogate pair.
-  if (/[\ud800-\udbff]/.test(a[start - 1] ?? "")) start--;
-  if (/[\udc00-\udfff]/.test(a[a.length - end] ?? "")) end--;
   return { start, end };
 }
 
