@@ -6,7 +6,7 @@
  *   lock.999999999999999   the PID file, which names that process. It is not the lock, and a killed process leaves it behind
  *
  * A file lock is lost with its file, and people delete a file named `lock` when they take it for stale. `.in-use` still
- * excludes others then, and no `rm *` or search for lock files finds it. Releases before 1.1.0 know only `lock`, so a
+ * excludes others then, and no `rm *` or search for lock files finds it. In case both are deleted, a
  * running member restores whichever file is missing ({@link DirectoryLock.renew}), and a process that finds `lock`
  * missing looks for a holder of the deleted file.
  *
@@ -24,8 +24,8 @@ import { holderOfDeleted, lockedFiles, writerOf } from "./proc-locks.ts";
 const FILE = "lock";
 const FILES: readonly string[] = [".in-use", FILE];
 /**
- * The name of the PID file, which names the process that holds the directory lock. All releases agree on this name:
- * each reads the lock holder from this file, and leaves the file in place when it moves a directory's contents.
+ * The name of the PID file, which names the process that holds the directory lock. Release 1.3.0 has this name too:
+ * it reads the lock holder from this file, and leaves the file in place when it moves a directory's contents.
  */
 const PID_FILE = "lock.999999999999999";
 /** Matches the PID file, and the other lock files and sockets that a killed process of an earlier release leaves behind. */

@@ -88,3 +88,7 @@ property("any invitation is read as it was made, and a changed one is genuine on
     if (isGenuine(changed, secret)) assert.deepEqual(read, invitation);
   }
 });
+
+test("a wrapped join token is read whole, also where one of its lines begins like a flag", () => {
+  assert.equal(joinTokenIn("--join q1-AAAA\n  --xY3_b\n  CCCC\n  --observer\n"), "q1-AAAA--xY3_bCCCC");
+});

@@ -94,10 +94,14 @@ export function isJoinTokenText(text: string): boolean {
 
 /** Like {@link codeIn}, but also ignores what follows the token, such as further flags or the lines of a unit file. */
 export function joinTokenIn(text: string): string {
-  return codeIn(
-    /(?<![\w-])q1-[\w-]*(?:[^\S\n]*\n\s*(?!--[a-z])[\w-]+(?=["']?(?:\s*$|\s+--)))*/m.exec(text)?.[0] ?? text,
-  );
+  return codeIn(WRAPPED_TOKEN.exec(text)?.[0] ?? text);
 }
+
+/** A line of a token may begin with two dashes too, but only a flag goes on in lower case to its end. */
+const FLAG = /--[a-z][a-z-]*(?![\w-])/.source;
+/** A further line of a token: one word, which only a closing quote or a flag may follow. */
+const CONTINUATION = String.raw`[^\S\n]*\n\s*(?!${FLAG})[\w-]+(?=["']?(?:\s*$|\s+--))`;
+const WRAPPED_TOKEN = new RegExp(String.raw`(?<![\w-])q1-[\w-]*(?:${CONTINUATION})*`, "m");
 
 /** Decodes a join token from any text that {@link codeIn} accepts. Throws {@link BadJoinToken}. */
 export function decodeJoinToken(text: string): JoinToken {
