@@ -4,7 +4,6 @@
  * Servers (`serve`, `cluster up` and `gateway`) log to `process.stdout` and `process.stderr` instead, because a slow
  * reader must not block them.
  */
-import { writeSync } from "node:fs";
 import { exitCommand } from "@quorate/host/system/process-exit";
 import { CommandError } from "./errors.ts";
 import { type Lines, printableLines } from "./lines.ts";
@@ -58,6 +57,8 @@ export function printWarning(lines: Lines): void {
 }
 
 function writeFully(descriptor: number, data: string | Uint8Array): NodeJS.ErrnoException | null {
+  // Importing node:fs would load all of its lazy exports, which takes a tenth of the time of `quorate version`.
+  const { writeSync } = process.getBuiltinModule("node:fs");
   const bytes = typeof data === "string" ? Buffer.from(data) : data;
   for (let at = 0; at < bytes.length;) {
     try {

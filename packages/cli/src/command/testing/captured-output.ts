@@ -1,5 +1,4 @@
 import fs from "node:fs";
-import { syncBuiltinESMExports } from "node:module";
 import { mock } from "node:test";
 
 /** Collects what commands write to standard output and error, in place of writing it, until the result is disposed. */
@@ -13,12 +12,6 @@ export function captureOutput(): { stdout: string; stderr: string } & Disposable
     captured[descriptor === 1 ? "stdout" : "stderr"] += String(data);
     return data.length;
   });
-  syncBuiltinESMExports();
 
-  return Object.assign(captured, {
-    [Symbol.dispose]() {
-      mocked.mock.restore();
-      syncBuiltinESMExports();
-    },
-  });
+  return Object.assign(captured, { [Symbol.dispose]: () => mocked.mock.restore() });
 }
