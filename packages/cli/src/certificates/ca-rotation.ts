@@ -17,8 +17,7 @@ import {
 import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError, throwAsFailure } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
-import { stepLines } from "../command/lines.ts";
-import { printLine } from "../command/output.ts";
+import { printLine, stepLines } from "../command/lines.ts";
 import { onVoter } from "../connection/member-on-this-host.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";
 import { oldClientsLines, pinsLines, waitingText } from "./ca-rotation-text.ts";

@@ -15,7 +15,7 @@ import { isAcknowledged } from "@quorate/lifecycle/pki/registry-quorum";
 import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError, UsageError } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
-import { printLine } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
 import {
   type ConnectionOptions,
   clientFileOf,

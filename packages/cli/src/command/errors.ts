@@ -1,5 +1,7 @@
 /** How a command fails: it throws one of these errors, and the dialect of its program (command.ts) prints it. */
-import type { Lines } from "./lines.ts";
+
+/** One line of output, or several. A newline inside a line is shown as `\n`. */
+export type Lines = string | readonly string[];
 
 /** Exit codes of etcd's tools. */
 export const EXIT = {

@@ -11,7 +11,7 @@ const DISPATCH = JSON.stringify(import.meta.resolve("../commands/dispatch.ts"));
 
 test("a long plan is fully delivered to a slow reader before the process exits", async () => {
   const program = `
-    const { printLine } = await import(${JSON.stringify(new URL("./output.ts", import.meta.url))});
+    const { printLine } = await import(${JSON.stringify(new URL("./lines.ts", import.meta.url))});
     // Opening the stream makes the pipe non-blocking.
     process.stdout;
     process.stderr.write("begun");

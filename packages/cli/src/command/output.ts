@@ -6,7 +6,6 @@
  */
 import { exitCommand } from "@quorate/host/system/process-exit";
 import { CommandError } from "./errors.ts";
-import { type Lines, printableLines } from "./lines.ts";
 
 /**
  * What becomes of a command whose standard output cannot be written:
@@ -44,16 +43,6 @@ export function writeOut(data: string | Uint8Array): void {
 /** Writes to standard error unchanged. An error is ignored, because there is nowhere to report it. */
 export function writeErr(data: string | Uint8Array): void {
   writeFully(2, data);
-}
-
-/** Prints lines to standard output. They may quote the cluster, so they are escaped. Fails like {@link writeOut}. */
-export function printLine(lines: Lines): void {
-  writeOut(`${printableLines(lines)}\n`);
-}
-
-/** Like {@link printLine}, to standard error. */
-export function printWarning(lines: Lines): void {
-  writeErr(`${printableLines(lines)}\n`);
 }
 
 function writeFully(descriptor: number, data: string | Uint8Array): NodeJS.ErrnoException | null {

@@ -4,7 +4,7 @@ import { TlsDialer } from "@quorate/client/machine";
 import type { Command } from "../command/command.ts";
 import { CommandError } from "../command/errors.ts";
 import type { Flag, FlagValues } from "../command/flags.ts";
-import { printLine, printWarning } from "../command/output.ts";
+import { printLine, printWarning } from "../command/lines.ts";
 import { plainDialect } from "../command/plain-dialect.ts";
 import { runCommand } from "../command/run.ts";
 import { stopSignal } from "../command/signals.ts";

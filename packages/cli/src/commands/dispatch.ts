@@ -2,7 +2,7 @@
 
 import { COMPLETION_REQUEST } from "../command/command.ts";
 import type { Context } from "./starters.ts";
-import { COMMANDS, listingsOf, SHORT_COMMANDS } from "./table.ts";
+import { COMMANDS, guesses, listingsOf, SHORT_COMMANDS } from "./table.ts";
 
 const FLAGS_AS_COMMANDS: ReadonlyMap<string, string> = new Map([
   ["--version", "version"],
@@ -18,7 +18,7 @@ export async function dispatch(words: string[], programName: Context["programNam
     // Outside a command, only the output of a help page can fail. The bundle of `ctl` has a CommandError of its own.
     if ((error as { kind?: unknown }).kind !== "Command") throw error;
 
-    (await import("../command/output.ts")).printWarning(`Error: ${(error as Error).message}`);
+    (await import("../command/lines.ts")).printWarning(`Error: ${(error as Error).message}`);
     return 1;
   }
 }
@@ -32,7 +32,7 @@ async function startRow(words: string[], programName: Context["programName"]): P
 
   const name = FLAGS_AS_COMMANDS.get(first) ?? first;
   const row = COMMANDS.find((each) => each.name === name);
-  if (row === undefined) return (await import("./unknown-command.ts")).refuseUnknownCommand(first, args[0]);
+  if (row === undefined) return (await import("./unknown-command.ts")).refuseUnknownCommand(guesses(), first, args[0]);
 
   const isUnwatched = args[0] === COMPLETION_REQUEST || row.isUnwatched?.(args);
   const memory = isUnwatched ? undefined : (await import("../memory/own-process.ts")).watchOwnMemory();

@@ -13,7 +13,7 @@ import { isatty } from "node:tty";
 import { realTimers } from "@quorate/client/machine";
 import { reasonOf } from "../command/go-formatting.ts";
 import { withInheritedNohup } from "../command/launcher-environment.ts";
-import { printWarning } from "../command/output.ts";
+import { printWarning } from "../command/lines.ts";
 import { onSignals } from "../command/signals.ts";
 
 const FORWARDED_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;

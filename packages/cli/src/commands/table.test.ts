@@ -28,16 +28,16 @@ test("an unknown command gets a suggestion", () => {
     frobnicate: null,
     "": null,
   };
-  for (const [typed, meant] of Object.entries(likely)) assert.equal(suggestionFor(typed), meant, typed);
+  for (const [typed, meant] of Object.entries(likely)) assert.equal(suggestionFor(guesses(), typed), meant, typed);
 });
 
 test("Consul's kv commands suggest their Quorate equivalents", () => {
-  assert.equal(suggestionFor("kv", "delete"), "quorate del");
-  assert.equal(suggestionFor("kv"), null);
+  assert.equal(suggestionFor(guesses(), "kv", "delete"), "quorate del");
+  assert.equal(suggestionFor(guesses(), "kv"), null);
 });
 
 test("commands for snapshot files suggest quorate utl", () => {
-  assert.equal(suggestionFor("snapshot", "restore"), "quorate utl snapshot restore");
+  assert.equal(suggestionFor(guesses(), "snapshot", "restore"), "quorate utl snapshot restore");
 });
 
 /** Resolves with the completion candidates for a line, without their descriptions. */

@@ -2,13 +2,12 @@
 
 import { writeErr } from "../command/output.ts";
 import { flagNamed } from "../command/parser.ts";
-import { closestCommand } from "../command/suggestions.ts";
+import { closestCommand, type Guess } from "../command/suggestions.ts";
 import { GLOBAL_FLAGS } from "../session/global-flags.ts";
-import { guesses } from "./table.ts";
 
 /** Returns the exit code. `next` is the argument after `word`. */
-export function refuseUnknownCommand(word: string, next = ""): number {
-  const meant = suggestionFor(word, next);
+export function refuseUnknownCommand(guesses: readonly Guess[], word: string, next = ""): number {
+  const meant = suggestionFor(guesses, word, next);
   const typed = word === "snapshot" ? `snapshot ${next}` : word;
   const advice = meant === null ? "quorate help shows the commands" : `did you mean "${meant}"?`;
   writeErr(`quorate: unknown command ${JSON.stringify(typed)}; ${advice}\n`);
@@ -16,11 +15,11 @@ export function refuseUnknownCommand(word: string, next = ""): number {
 }
 
 /** Returns the command that the user probably meant, or null if none is similar. `next` is the argument after `word`. */
-export function suggestionFor(word: string, next = ""): string | null {
+export function suggestionFor(guesses: readonly Guess[], word: string, next = ""): string | null {
   // Consul users type `kv put` and `kv get`.
-  if (word === "kv" && next !== "") return suggestionFor(next);
+  if (word === "kv" && next !== "") return suggestionFor(guesses, next);
   if (word === "snapshot") return `quorate utl snapshot ${next}`;
-  if (!word.startsWith("-")) return closestCommand(word, guesses());
+  if (!word.startsWith("-")) return closestCommand(word, guesses);
 
   const isOfCtl = flagNamed(GLOBAL_FLAGS, word.split("=")[0]!) !== undefined;
   return `quorate ${isOfCtl ? "ctl" : "serve"} ${word}`;

@@ -1,12 +1,13 @@
 /** `quorate version` */
 import { COMMIT, VERSIONS } from "@quorate/membership/versions";
-import { printLine } from "../command/output.ts";
+import { writeOut } from "../command/output.ts";
 
 export function printVersion(): number {
-  printLine([
+  const lines = [
     `quorate ${VERSIONS.own}`,
     `API of etcd ${VERSIONS.etcd}; Node ${process.version}, ${process.platform}-${process.arch}`,
     `commit ${COMMIT ?? "unknown"}`,
-  ]);
+  ];
+  writeOut(`${lines.join("\n")}\n`);
   return 0;
 }

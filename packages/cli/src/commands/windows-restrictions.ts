@@ -1,7 +1,7 @@
 /** Rejects the commands that cannot work on Windows. dispatch.ts loads this file only on Windows. */
 import { NOT_ON_WINDOWS } from "@quorate/platform";
 import { COMPLETION_REQUEST } from "../command/command.ts";
-import { printWarning } from "../command/output.ts";
+import { printWarning } from "../command/lines.ts";
 
 /** The `quorate cluster` commands that start members or write to their data directories. */
 const WITH_MEMBERS = ["up", "start", "add", "member", "rescue", "restore"];

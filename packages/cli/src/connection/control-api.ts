@@ -24,7 +24,7 @@ import { text as textOf } from "node:stream/consumers";
 import { couldNotLook, isDenial } from "@quorate/host/system/file-lookup";
 import { throwIfBroken } from "@quorate/platform";
 import { CommandError } from "../command/errors.ts";
-import { printWarning } from "../command/output.ts";
+import { printWarning } from "../command/lines.ts";
 import type { MemberConfig } from "./cluster-config.ts";
 
 // An ES import of node:http would load its lazy exports too, such as WebSocket, which slows down every start.

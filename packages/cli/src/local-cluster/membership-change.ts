@@ -10,7 +10,8 @@ import { type Change, type MemberState, planOf } from "@quorate/health";
 import { existsForThisUser } from "@quorate/host/system/file-lookup";
 import { CommandError, UsageError } from "../command/errors.ts";
 import { FlagValues } from "../command/flags.ts";
-import { printLine, writeErr } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
+import { writeErr } from "../command/output.ts";
 import {
   type ClusterConfig,
   clientUrl,

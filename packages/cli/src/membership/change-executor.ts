@@ -38,8 +38,7 @@ import {
 import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
-import { stepLines } from "../command/lines.ts";
-import { printLine } from "../command/output.ts";
+import { printLine, stepLines } from "../command/lines.ts";
 import { type ConnectionOptions, STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";

@@ -9,7 +9,7 @@ import { kindOf, openForReading, type ParsedSource, parseSource, savedDestinatio
 import { exists } from "@quorate/host/system/file-lookup";
 import { placeOf } from "../backup/source-arguments.ts";
 import { CommandError } from "../command/errors.ts";
-import { printLine } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
 import { shellQuote } from "../connection/suggested-commands.ts";
 
 export interface BackupSearch {

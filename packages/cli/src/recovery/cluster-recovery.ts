@@ -25,7 +25,7 @@ import {
 } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { wasUsedBetween } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import { CommandError } from "../command/errors.ts";
-import { printLine } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";
 import { recreateCluster } from "./cluster-recreation.ts";
 import { newerDataLines, type OldCluster, optionalCatalog, provenanceWarnings } from "./recovery-catalog.ts";

@@ -10,8 +10,7 @@ import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { idText, type Member } from "@quorate/membership";
 import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError } from "../command/errors.ts";
-import { stepLines } from "../command/lines.ts";
-import { printLine } from "../command/output.ts";
+import { printLine, stepLines } from "../command/lines.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import type { ControlClient } from "../connection/control-api.ts";
 import {

@@ -16,7 +16,7 @@ import {
 import { foreignCopyError, preferredTo } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { isLostBytesError, lacksSpace } from "@quorate/platform";
 import { CommandError } from "../command/errors.ts";
-import { printLine } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
 import { fetched } from "./backup-lookup.ts";
 import { optionalCatalog } from "./recovery-catalog.ts";
 import { backupSearch, orSkip, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";

@@ -26,7 +26,7 @@ import {
 import { latin1Text, NO_BYTES } from "@quorate/platform/bytes";
 import { CommandError } from "../command/errors.ts";
 import { rangeOfPrefix } from "../command/input-parsing.ts";
-import { printLine } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
 import { onlyAt } from "../connection/address-choice.ts";
 import { type Address, addressText, type Credentials } from "../connection/endpoint-client.ts";
 import { storeOf } from "../desired-state/write-run.ts";

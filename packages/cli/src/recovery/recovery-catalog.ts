@@ -13,7 +13,7 @@ import { idText } from "@quorate/membership";
 import { nullOnError } from "@quorate/platform";
 import { clusterOf, placesOf } from "../backup/cluster-catalog.ts";
 import { seriesWarnings } from "../backup/series-warnings.ts";
-import { printLine } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
 import { ownCommand, shellQuote } from "../connection/suggested-commands.ts";
 import { knownDestinations } from "./backup-lookup.ts";
 import { backupSearch, type RecoveryContext } from "./recovery-context.ts";

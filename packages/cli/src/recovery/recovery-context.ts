@@ -11,7 +11,7 @@ import { waitNoticeAt } from "@quorate/host/system/wait-notice";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
 import { CommandError, UsageError } from "../command/errors.ts";
 import type { Flag, FlagValues } from "../command/flags.ts";
-import { printLine } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../connection/cluster-config.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import { type ControlClient, connectToSupervisor, optionalSupervisor } from "../connection/control-api.ts";

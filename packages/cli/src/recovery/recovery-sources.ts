@@ -9,7 +9,7 @@ import { exists } from "@quorate/host/system/file-lookup";
 import { BEFORE_STOP_WARNING } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { CommandError } from "../command/errors.ts";
 import { FlagValues } from "../command/flags.ts";
-import { printLine } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
 import { resolveConnection } from "../connection/connection-options.ts";
 import { Endpoint, parseAddress } from "../connection/endpoint-client.ts";
 import { saveSnapshot } from "../session/snapshot-download.ts";

@@ -7,7 +7,7 @@ import { BEFORE_STOP_WARNING, memberName, removedIdsOf } from "@quorate/lifecycl
 import { isElectableWithWitness, type WitnessReading } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import type { Member } from "@quorate/membership";
 import { CommandError } from "../command/errors.ts";
-import { printLine } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
 import { KUBEADM_ADDITION } from "../connection/kubeadm/kubeadm-advice.ts";
 import { directoryFlag, ownCommand } from "../connection/suggested-commands.ts";
 import type { RecoveryContext } from "./recovery-context.ts";

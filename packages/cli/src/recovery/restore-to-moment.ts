@@ -6,7 +6,7 @@ import type { Copy } from "@quorate/host/recovery/recovery-target";
 import { writePointInTime } from "../backup/point-in-time.ts";
 import { selectionOf } from "../backup/source-arguments.ts";
 import { CommandError, UsageError } from "../command/errors.ts";
-import { printLine } from "../command/output.ts";
+import { printLine } from "../command/lines.ts";
 import { terminal } from "../command/terminal.ts";
 import { Output } from "../session/output-format.ts";
 import { momentOf } from "../time/time-arguments.ts";

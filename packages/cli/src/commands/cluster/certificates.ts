@@ -16,7 +16,8 @@ import { DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import type { Flag } from "../../command/flags.ts";
 import { FlagValues } from "../../command/flags.ts";
-import { printLine, writeOut } from "../../command/output.ts";
+import { printLine } from "../../command/lines.ts";
+import { writeOut } from "../../command/output.ts";
 import {
   CONNECTION_FLAGS,
   clientFileOf,

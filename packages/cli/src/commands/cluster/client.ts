@@ -19,7 +19,8 @@ import {
 import type { Definition } from "../../command/command.ts";
 import { throwAsFailure, UsageError } from "../../command/errors.ts";
 import type { Flag, FlagValues } from "../../command/flags.ts";
-import { printLine, printWarning, writeOut } from "../../command/output.ts";
+import { printLine, printWarning } from "../../command/lines.ts";
+import { writeOut } from "../../command/output.ts";
 import { HOST_MEMBER_FLAGS, signingDirectory, voterEndpoints } from "../../connection/member-on-this-host.ts";
 import { ownCommand, shellQuote } from "../../connection/suggested-commands.ts";
 

@@ -7,7 +7,7 @@ import { invite, inviteObservers } from "@quorate/host/pki/local-ca";
 import type { Definition } from "../../command/command.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import type { FlagValues } from "../../command/flags.ts";
-import { printLine, printWarning } from "../../command/output.ts";
+import { printLine, printWarning } from "../../command/lines.ts";
 import {
   HOST_MEMBER_FLAGS,
   hostMemberEndpoint,

@@ -7,7 +7,7 @@ import type { Definition } from "../../command/command.ts";
 import { confirmPlan, DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import type { Flag, FlagValues } from "../../command/flags.ts";
-import { printLine } from "../../command/output.ts";
+import { printLine } from "../../command/lines.ts";
 import { localMemberList } from "../../connection/cached-members.ts";
 import { type ClusterConfig, peerUrl } from "../../connection/cluster-config.ts";
 import { LOGIN_FLAGS } from "../../connection/connection-options.ts";

@@ -24,7 +24,7 @@ import { DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import type { Flag } from "../../command/flags.ts";
 import { FlagValues } from "../../command/flags.ts";
-import { printLine } from "../../command/output.ts";
+import { printLine } from "../../command/lines.ts";
 import {
   CONNECTION_FLAGS,
   type ConnectionOptions,

@@ -23,7 +23,7 @@ import type { Definition } from "../../command/command.ts";
 import { confirmPlan, DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, throwAsFailure, UsageError } from "../../command/errors.ts";
 import type { Flag, FlagValues } from "../../command/flags.ts";
-import { printLine } from "../../command/output.ts";
+import { printLine } from "../../command/lines.ts";
 import {
   CONNECTION_FLAGS,
   type ConnectionOptions,

@@ -4,7 +4,7 @@ import type { Definition } from "../../command/command.ts";
 import { DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, throwAsFailure, UsageError } from "../../command/errors.ts";
 import type { Flag, FlagValues } from "../../command/flags.ts";
-import { printWarning } from "../../command/output.ts";
+import { printWarning } from "../../command/lines.ts";
 import { onSignals } from "../../command/signals.ts";
 import { adviceAfterRefusal } from "../../connection/kubeadm/kubeadm-advice.ts";
 import { ownMemory } from "../../memory/own-process.ts";

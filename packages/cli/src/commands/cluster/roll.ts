@@ -24,8 +24,7 @@ import type { Definition } from "../../command/command.ts";
 import { confirmPlan, DRY_RUN_FLAG, YES_FLAG } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { FlagValues } from "../../command/flags.ts";
-import { stepLines } from "../../command/lines.ts";
-import { printLine } from "../../command/output.ts";
+import { printLine, stepLines } from "../../command/lines.ts";
 import {
   CONNECTION_FLAGS,
   type ConnectionOptions,

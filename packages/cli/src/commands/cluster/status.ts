@@ -20,7 +20,8 @@ import { lineWidth } from "@quorate/platform/terminal-text";
 import type { Definition } from "../../command/command.ts";
 import { UsageError } from "../../command/errors.ts";
 import { FlagValues } from "../../command/flags.ts";
-import { printWarning, writeOut } from "../../command/output.ts";
+import { printWarning } from "../../command/lines.ts";
+import { writeOut } from "../../command/output.ts";
 import {
   CONNECTION_FLAGS,
   givenDirectory,

@@ -11,7 +11,7 @@ import { type LogFields, silentLog } from "@quorate/platform";
 import type { Definition } from "../../command/command.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import type { FlagValues } from "../../command/flags.ts";
-import { printWarning } from "../../command/output.ts";
+import { printWarning } from "../../command/lines.ts";
 import { localMemberList } from "../../connection/cached-members.ts";
 import {
   type ClusterConfig,

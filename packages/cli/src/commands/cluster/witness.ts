@@ -6,7 +6,7 @@ import { exists } from "@quorate/host/system/file-lookup";
 import type { Definition } from "../../command/command.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import type { FlagValues } from "../../command/flags.ts";
-import { printLine } from "../../command/output.ts";
+import { printLine } from "../../command/lines.ts";
 import { CONNECTION_FLAGS, resolveConnection } from "../../connection/connection-options.ts";
 import type { Endpoint } from "../../connection/endpoint-client.ts";
 import { DATA_DIR_FLAG } from "../../connection/member-on-this-host.ts";

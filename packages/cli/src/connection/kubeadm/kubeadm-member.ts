@@ -16,7 +16,7 @@ import { hasRunningMember } from "@quorate/host/pki/local-ca";
 import { exists } from "@quorate/host/system/file-lookup";
 import { nullOnError, throwIfBroken } from "@quorate/platform";
 import { printable } from "@quorate/platform/terminal-text";
-import { printWarning } from "../../command/output.ts";
+import { printWarning } from "../../command/lines.ts";
 import { type StaticPod, staticPodOf, type TlsFiles } from "./static-pod.ts";
 
 export interface KubeadmMember extends StaticPod {
