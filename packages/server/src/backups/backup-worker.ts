@@ -10,6 +10,7 @@ import { catalogOf } from "@quorate/backups/catalog/catalog";
 import { abandonedHistory } from "@quorate/backups/catalog/empty-start";
 import { isRecorded } from "@quorate/backups/catalog/ownership";
 import type { BackupDestination } from "@quorate/host/backups/destinations/destination";
+import { checkVolume } from "@quorate/host/backups/destinations/directory/destination-volume";
 import { tailOf } from "@quorate/host/backups/destinations/directory/directory-destination";
 import { openDestination } from "@quorate/host/backups/destinations/open-destination";
 import {
@@ -31,7 +32,6 @@ import { disableV8HelperThreads } from "@quorate/host/system/v8-thread-flags";
 import { exitWithParent, SHARED_DESCRIPTOR } from "@quorate/host/system/worker-process";
 import { checkWritable, fences, fenceWith } from "@quorate/host/system/write-fence";
 import { withFile } from "@quorate/platform";
-import { checkVolume } from "./destinations/directory/destination-volume.ts";
 import type { WorkerCommands, WorkerRequest, WorkerResponse } from "./worker-process.ts";
 
 /** Opens the destination of increments once, so that not every increment needs new credentials and a new connection. */

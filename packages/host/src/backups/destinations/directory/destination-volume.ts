@@ -5,9 +5,9 @@
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { kindOf } from "@quorate/host/config/destination-kinds";
-import { checkMounted, expectedMounts, isMissing, isWithin, placementOf } from "@quorate/host/system/mount-points";
-import { writePrivateFileInBackground } from "@quorate/host/system/private-file";
+import { kindOf } from "../../../config/destination-kinds.ts";
+import { checkMounted, expectedMounts, isMissing, isWithin, placementOf } from "../../../system/mount-points.ts";
+import { writePrivateFileInBackground } from "../../../system/private-file.ts";
 
 /**
  * Rejects if the destination's volume is known to be missing. Otherwise resolves with true if the destination is on the
