@@ -14,7 +14,7 @@ function textOf(path: string): string {
 }
 
 test("every page that the commands or the server name exists", () => {
-  const sources = globSync("packages/{cli,server,health,lifecycle}/src/**/*.ts", { cwd: ROOT });
+  const sources = globSync("packages/{cli,host,server,health,lifecycle}/src/**/*.ts", { cwd: ROOT });
   const named = sources.flatMap((path) => textOf(path).match(/\bdocs\/[\w/-]+\.md/g) ?? []);
   assert.ok(named.length > 0);
   const missing = named.filter((page) => !existsSync(join(ROOT, page)));
