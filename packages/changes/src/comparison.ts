@@ -56,7 +56,25 @@ export function actionOf(
 export function hasSameContents(a: Contents | undefined, b: Contents | undefined): boolean {
   if (a === undefined || b === undefined) return a === b;
 
-  return a.lease === b.lease && compareBytes(a.value, b.value) === 0;
+  return a.lease === b.lease && isSameValue(a.value, b.value);
+}
+
+const WORD_BYTES = 8;
+/** From this length on, two views cost less than they save. */
+const LONG_VALUE_BYTES = 128;
+
+/** Hot path: a plan compares all values of a prefix, so long ones are compared in words. */
+function isSameValue(a: Uint8Array, b: Uint8Array): boolean {
+  if (a.length !== b.length) return false;
+  if (a.length < LONG_VALUE_BYTES) return compareBytes(a, b) === 0;
+
+  const left = new DataView(a.buffer, a.byteOffset, a.length);
+  const right = new DataView(b.buffer, b.byteOffset, b.length);
+  const lastWordAt = a.length - WORD_BYTES;
+  for (let at = 0; at < lastWordAt; at += WORD_BYTES) {
+    if (left.getBigInt64(at, true) !== right.getBigInt64(at, true)) return false;
+  }
+  return left.getBigInt64(lastWordAt, true) === right.getBigInt64(lastWordAt, true);
 }
 
 function hasLease(contents: Contents | undefined): boolean {
