@@ -41,9 +41,16 @@ export function packNpmPackages(out: string, { npmName, npmClientName, repositor
   }
 }
 
-function npmPack(cwd: string, ...flags: readonly string[]): { filename: string; files: { path: string }[] } {
+interface Packed {
+  readonly filename: string;
+  readonly files: readonly { readonly path: string }[];
+}
+
+function npmPack(cwd: string, ...flags: readonly string[]): Packed {
   const args = ["pack", "--json", "--ignore-scripts", "--loglevel=error", ...flags];
-  return JSON.parse(execFileSync("npm", args, { cwd, encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] }))[0];
+  const output = execFileSync("npm", args, { cwd, encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] });
+  // npm 11 prints an array, and npm 12 an object by package name.
+  return Object.values<Packed>(JSON.parse(output))[0]!;
 }
 
 /** Keeps only the executable bit of the mode, because npm would pack the umask of the checkout. */

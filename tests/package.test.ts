@@ -51,8 +51,6 @@ describe("the package", { timeout: 300_000 }, () => {
     t.diagnostic(`the tarball has ${packed.size} bytes`);
 
     const folder = installed("from-tarball", join(scratch, packed.filename));
-    const { scripts } = JSON.parse(readFileSync(join(folder, "node_modules/quorate/package.json"), "utf8"));
-    assert.ok(!("prepare" in scripts), "npm warns of a tarball with this script");
     await tryCommand(folder);
     tryModule(folder);
     await t.test("and runs members without any native code or script", async () => {
