@@ -18,7 +18,7 @@ import { type Finding, findingAt, isTestFile, type Repository } from "./reposito
  */
 const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   platform: "node:buffer{isUtf8}",
-  crc32c: "",
+  crc32c: "node:zlib",
   protobuf: "platform",
   api: "platform protobuf node:buffer{isUtf8}",
   raft: "platform protobuf",

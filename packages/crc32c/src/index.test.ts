@@ -25,3 +25,12 @@ test("the combined checksums of two parts equal crc32c of the whole, whatever th
     }
   }
 });
+
+test("a long range of an array has the checksum of its bytes one by one, also from a signed start value", () => {
+  const bytes = Uint8Array.from({ length: 400 }, (_, i) => (i * 37) & 255).subarray(3);
+  let expected = -2;
+  for (let end = 6; end <= bytes.length; end++) {
+    expected = crc32c(bytes, expected, end - 1, end);
+    assert.equal(crc32c(bytes, -2, 5, end), expected, `${end}`);
+  }
+});

@@ -1,72 +1,47 @@
-/**
- * CRC-32C (the Castagnoli polynomial, reflected), the checksum of etcd's HashKV, WAL and snapshots. Node's `zlib.crc32`
- * uses a different polynomial.
- */
+/** CRC-32C (the Castagnoli polynomial, reflected), the checksum of etcd's HashKV, WAL and snapshots. */
+import * as zlib from "node:zlib";
+
+/** Node has this function from 26.14 on. Bun and the playground lack it. */
+const { crc32c: zlibCrc32c } = zlib as { crc32c?: (bytes: Uint8Array, crc: number) => number };
+
+/** Below this length, the call into zlib costs more than the loop of {@link crc32c}. HashKV has mostly such inputs. */
+const ZLIB_BYTES_MIN = 100;
 
 /** The polynomial without its highest term. The highest bit is the coefficient of x^0. */
 const POLYNOMIAL = 0x82f63b78 | 0;
 
 /**
- * Sixteen lookup tables of 256 entries, for processing sixteen bytes per step ("slicing by 16"). They are filled at the
- * first call, because most members never need them.
+ * Four lookup tables, for processing four bytes per step ("slicing by 4"). Table k begins at index k * 256, and holds the
+ * checksum of each byte value followed by k zero bytes. They are filled at the first call that needs them.
  */
-const TABLES = new Int32Array(16 * 256);
-
-/** The minimum input length at which it pays to create a DataView and read 32-bit words. */
-const WORDS_BYTES_MIN = 128;
+const TABLES = new Int32Array(4 * 256);
 
 /**
  * Continues `crc` over `bytes[start, end)`. Start with 0. The result is an unsigned 32-bit number, and
  * `crc32c(b, crc32c(a, 0))` equals the checksum of a then b.
  */
 export function crc32c(bytes: Uint8Array, crc = 0, start = 0, end: number = bytes.length): number {
+  if (end - start >= ZLIB_BYTES_MIN && zlibCrc32c !== undefined)
+    return zlibCrc32c(bytes.subarray(start, end), crc >>> 0);
+
   const t = TABLES;
-  if (t[1] === 0) fill(t);
+  if (t[1] === 0) fillTables();
+
   let c = ~crc;
   let i = start;
-  if (end - start >= WORDS_BYTES_MIN) {
-    const view = new DataView(bytes.buffer, bytes.byteOffset, end);
-    for (const stop = end - 15; i < stop; i += 16) {
-      c =
-        ofWord(c ^ view.getInt32(i, true), 3072) ^
-        ofWord(view.getInt32(i + 4, true), 2048) ^
-        ofWord(view.getInt32(i + 8, true), 1024) ^
-        ofWord(view.getInt32(i + 12, true), 0);
-    }
-  }
   for (const stop = end - 3; i < stop; i += 4) {
-    c = ofWord(c ^ (bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24)), 0);
+    c ^= bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24);
+    c = t[768 + (c & 255)]! ^ t[512 + ((c >>> 8) & 255)]! ^ t[256 + ((c >>> 16) & 255)]! ^ t[c >>> 24]!;
   }
   for (; i < end; i++) c = t[(c ^ bytes[i]!) & 255]! ^ (c >>> 8);
   return ~c >>> 0;
 }
 
-/** Returns the contribution of four bytes to the checksum, using the four tables that start at `first`. */
-function ofWord(word: number, first: number): number {
-  const t = TABLES;
-  return (
-    t[first + 768 + (word & 255)]! ^
-    t[first + 512 + ((word >>> 8) & 255)]! ^
-    t[first + 256 + ((word >>> 16) & 255)]! ^
-    t[first + (word >>> 24)]!
-  );
-}
-
-/**
- * Fills the CRC lookup tables. Table k begins at index k * 256, and holds the checksum of each byte value followed by k
- * zero bytes.
- */
-function fill(tables: Int32Array): void {
-  for (let byte = 0; byte < 256; byte++) {
-    let c = byte;
+function fillTables(): void {
+  for (let i = 0; i < TABLES.length; i++) {
+    let c = i < 256 ? i : TABLES[i - 256]!;
     for (let bit = 0; bit < 8; bit++) c = c & 1 ? (c >>> 1) ^ POLYNOMIAL : c >>> 1;
-    tables[byte] = c;
-  }
-  for (let k = 1; k < 16; k++) {
-    for (let byte = 0; byte < 256; byte++) {
-      const previous = tables[(k - 1) * 256 + byte]!;
-      tables[k * 256 + byte] = tables[previous & 255]! ^ (previous >>> 8);
-    }
+    TABLES[i] = c;
   }
 }
 
