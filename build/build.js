@@ -21,7 +21,7 @@ import { describeCommit } from "./commit.js";
 import { isCompiled, remember, SOURCES, sourcesNow } from "./compiled-from.js";
 import { declarations } from "./declarations.js";
 import { inlineConstants } from "./inline-constants.js";
-import { notices } from "./notices.js";
+import { notices, packageNotices } from "./notices.js";
 import { packageSbom, SBOM_FILE } from "./sbom.js";
 
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
@@ -248,6 +248,7 @@ async function client() {
   const bundler = new Bundler();
   const files = await clientFiles(bundler.build);
   files.set(SBOM_FILE, packageSbom(JSON.parse(files.get("package.json")), bundler.packages, LOCK));
+  files.set("THIRD-PARTY-NOTICES", packageNotices(ROOT, bundler.packages));
   // The package `quorate` contains the client.
   for (const directory of bundler.packages) bundled.add(directory);
   return [...files].map(([name, contents]) => [join("client", name), contents]);

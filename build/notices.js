@@ -14,6 +14,11 @@ const AWS_SDK = "@aws-sdk/client-s3";
 
 /** The text of dist/THIRD-PARTY-NOTICES. `folders` are absolute. Throws for a package without a licence. */
 export function notices(root, folders) {
+  return [packageNotices(root, folders), kubernetesNotice(root)].join("\n");
+}
+
+/** Like {@link notices}, for a bundle without the table of Kubernetes' types. */
+export function packageNotices(root, folders) {
   const namesByText = new Map();
   for (const folder of [...folders].sort()) {
     const { name, version, license } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
@@ -23,7 +28,7 @@ export function notices(root, folders) {
   }
   const sections = [...namesByText].map(([text, names]) => `${"=".repeat(80)}\n${names.join("\n")}\n\n${text}\n`);
   const heading = "The files in this folder contain code of these packages, under these licences.\n";
-  return [heading, ...sections, kubernetesNotice(root)].join("\n");
+  return [heading, ...sections].join("\n");
 }
 
 /** The table of Kubernetes' types is derived from Go modules, whose license is the same as Quorate's. */

@@ -18,6 +18,7 @@ import { type Finding, findingAt, isTestFile, type Repository } from "./reposito
  */
 const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   platform: "node:buffer{isUtf8}",
+  "platform/src/text-decoding.ts": "@exodus/bytes node:util{TextDecoder}",
   crc32c: "node:zlib",
   protobuf: "platform",
   api: "platform protobuf node:buffer{isUtf8}",
@@ -30,7 +31,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   lease: "platform protobuf api",
   membership: "platform node:crypto{createHash}",
   rpc: "platform protobuf node:http{createServer,IncomingMessage,Server,ServerResponse,STATUS_CODES} node:stream{Duplex} node:zlib{gunzipSync}",
-  certificates: "node:crypto node:net{isIP}",
+  certificates: "platform node:crypto node:net{isIP}",
   // This code opens no connection: it runs the TLS handshake on sockets that are passed in.
   "certificates/src/machine": "node:*",
   gateway:

@@ -27,7 +27,10 @@ describe("the client's package", { timeout: 300_000 }, () => {
     const strangers = files
       .map(({ path }: { path: string }) => path)
       .filter(
-        (path: string) => !/^(.*\.d\.c?ts|[\w-]+\.c?js|README\.md|LICENSE|sbom\.cdx\.json|package\.json)$/.test(path),
+        (path: string) =>
+          !/^(.*\.d\.c?ts|[\w-]+\.c?js|README\.md|LICENSE|THIRD-PARTY-NOTICES|sbom\.cdx\.json|package\.json)$/.test(
+            path,
+          ),
       );
     assert.deepEqual(strangers, []);
     t.diagnostic(`the tarball has ${size} bytes`);

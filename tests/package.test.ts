@@ -43,7 +43,7 @@ describe("the package", { timeout: 300_000 }, () => {
       .map(({ path }) => path)
       .filter(
         (path) =>
-          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/THIRD-PARTY-NOTICES|dist\/(client\/)?sbom\.cdx\.json|dist\/workers-\w+\.json\.gz|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|export-file|icon|index|kubernetes)\.(css|html|js|svg)\.gz|docs\/(?!internals\/)([a-z]+\/)*[\w-]+\.(md|svg)|(README|CHANGELOG|SECURITY)\.md|LICENSE|package\.json)$/.test(
+          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/(client\/)?THIRD-PARTY-NOTICES|dist\/(client\/)?sbom\.cdx\.json|dist\/workers-\w+\.json\.gz|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|export-file|icon|index|kubernetes)\.(css|html|js|svg)\.gz|docs\/(?!internals\/)([a-z]+\/)*[\w-]+\.(md|svg)|(README|CHANGELOG|SECURITY)\.md|LICENSE|package\.json)$/.test(
             path,
           ),
       );
@@ -114,8 +114,8 @@ describe("the package", { timeout: 300_000 }, () => {
 
 /** The workspace packages whose dependencies are bundled into the package, or used only to build it. */
 const COMPILED: readonly string[] = ["cli", "client", "console", "sim"];
-/** The workspace packages, the AWS SDK and age are bundled too. */
-const COMPILED_SCOPES = /^@(quorate|aws-sdk|smithy)\/|^age-encryption$/;
+/** The workspace packages, the AWS SDK, age and @exodus/bytes are bundled too. */
+const COMPILED_SCOPES = /^@(quorate|aws-sdk|smithy)\/|^(age-encryption|@exodus\/bytes)$/;
 const LOCKED = JSON.parse(readFileSync(join(ROOT, "package-lock.json"), "utf8")).packages;
 
 it("the package depends on the same versions as its workspace packages", () => {

@@ -128,7 +128,9 @@ describe("ETCD_ROOT_PASSWORD", { timeout: 240_000 }, () => {
     const words = execFileSync("sh", ["-c", script], { env: { ...process.env, ...environment }, encoding: "utf8" })
       .trimEnd()
       .split("\n");
-    const { code, stderr } = await runQuorate([...words, "--interactive=false"], { input: "\ufeffp4ss\r\n" });
+    // As Windows PowerShell saves it.
+    const input = Buffer.from("\ufeffp4ss\r\n", "utf16le");
+    const { code, stderr } = await runQuorate([...words, "--interactive=false"], { input });
     assert.equal(code, 0, stderr);
     assert.ok(await tokenOf(server, "p4ss"));
   });

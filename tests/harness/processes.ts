@@ -314,7 +314,7 @@ export async function runQuorate(
   options: {
     readonly environment?: Readonly<Record<string, string>>;
     readonly cwd?: string;
-    readonly input?: string;
+    readonly input?: string | Uint8Array;
   } = {},
 ): Promise<CommandResult> {
   const command = new RunningCommand(NODE, [MAIN, ...withCtlTimeouts(args)], {

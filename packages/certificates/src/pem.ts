@@ -1,5 +1,7 @@
 /** Extracts certificates from PEM text, tolerating the encodings that common tools produce. */
+
 import type { X509Certificate } from "node:crypto";
+import { decodeText } from "@quorate/platform/text-decoding";
 
 /**
  * Decodes a PEM file to text, and removes byte order marks (U+FEFF) and whitespace from the start of each line.
@@ -7,13 +9,8 @@ import type { X509Certificate } from "node:crypto";
  * order mark, and concatenated files have marks in the middle too. A carriage return alone becomes a line feed.
  */
 export function pemText(file: Uint8Array | string): string {
-  return (typeof file === "string" ? file : decoded(file)).replace(/\r(?!\n)/g, "\n").replace(/^[\ufeff \t]+/gm, "");
-}
-
-function decoded(bytes: Uint8Array): string {
-  if (bytes[0] === 0xfe && bytes[1] === 0xff) return decoded(Uint8Array.from(bytes, (_, i) => bytes[i ^ 1] ?? 0));
-  // Avoids TextDecoder, which Jest's jsdom environment lacks.
-  return Buffer.from(bytes).toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8");
+  const text = typeof file === "string" ? file : decodeText(file);
+  return text.replace(/\r(?!\n)/g, "\n").replace(/^[\ufeff \t]+/gm, "");
 }
 
 /**

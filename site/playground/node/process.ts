@@ -30,6 +30,7 @@ export function emitWarning(): void {}
 
 export function getBuiltinModule(name: string): object {
   if (name === "node:timers") return timers;
+  if (name === "node:util") return { TextDecoder };
   if (name === "node:stream/consumers") return { buffer };
   // The commands publish to a memory watch, which the playground does not start.
   if (name === "node:diagnostics_channel") return { channel: () => ({ publish() {} }) };

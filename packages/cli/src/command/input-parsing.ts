@@ -6,10 +6,12 @@
  *
  * Input lines are Latin-1 strings, with one character per byte.
  */
+
 import { readFileSync } from "node:fs";
 import type { Readable } from "node:stream";
 import { prefixEnd } from "@quorate/api";
 import { nullOnError } from "@quorate/platform";
+import { createTextDecoder } from "@quorate/platform/text-decoding";
 import { CommandError, EXIT } from "./errors.ts";
 import { losslessText } from "./go-formatting.ts";
 
@@ -71,12 +73,11 @@ const LINE_BYTES_MAX = 64 * 1024 * 1024;
 
 /**
  * Yields the lines of stdin, typed or piped, without their newlines. The last line need not end with one. Throws
- * CommandError for a line that is too long.
+ * CommandError for a line that is too long, and for UTF-16.
  */
 export async function* linesOf(stdin: Readable): AsyncGenerator<string, undefined> {
   let count = 0;
-  const unmarked = (line: string): string =>
-    count++ === 0 && line.startsWith(BYTE_ORDER_MARK) ? line.slice(BYTE_ORDER_MARK.length) : line;
+  const unmarked = (line: string): string => (count++ === 0 ? withoutByteOrderMark(line) : line);
   let unfinished = "";
   for await (const chunk of stdin) {
     const lines = Buffer.from(chunk).toString("latin1").split("\n");
@@ -87,6 +88,14 @@ export async function* linesOf(stdin: Readable): AsyncGenerator<string, undefine
       throw new CommandError(`a line is longer than ${LINE_BYTES_MAX / 2 ** 20} MiB`, { code: EXIT.badInput });
   }
   if (unfinished !== "") yield unmarked(unfinished);
+}
+
+/** Lines are not decoded, because their keys and values may be binary. So UTF-16 is refused. */
+function withoutByteOrderMark(firstLine: string): string {
+  if (createTextDecoder(latin1Bytes(firstLine)).encoding !== "utf-8") {
+    throw new CommandError("the input is UTF-16; save it as UTF-8", { code: EXIT.badInput });
+  }
+  return firstLine.startsWith(BYTE_ORDER_MARK) ? firstLine.slice(BYTE_ORDER_MARK.length) : firstLine;
 }
 
 /** Returns the bytes of a Latin-1 input line, or part of one. */

@@ -16,6 +16,7 @@
  * - A member that has lost its data is never restarted. It has forgotten its votes and the entries that it had
  *   acknowledged, so it could help to elect a second leader or undo acknowledged writes.
  */
+
 import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -26,6 +27,7 @@ import { isSwapUnfinished } from "@quorate/lifecycle/directory/swap";
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
 import { type Disk, writeFileDurably } from "@quorate/platform";
+import { decodeText } from "@quorate/platform/text-decoding";
 import { CommandError } from "../command/errors.ts";
 import { directoryFlag, ownCommand } from "./suggested-commands.ts";
 
@@ -109,7 +111,7 @@ function configIn(directory: string): ClusterConfig | null {
     return null;
   }
   try {
-    return planOf(JSON.parse(readFileSync(file, "utf8").replace(/^\uFEFF/, "")));
+    return planOf(JSON.parse(decodeText(readFileSync(file))));
   } catch (error) {
     const problem = (error as Error).message;
     throw new CommandError(`cannot read ${file} (${problem}); repair it, or choose another --data-dir`, {

@@ -49,6 +49,10 @@ for (const [claim, file, expected] of READ) {
 
 const REFUSED: [what: string, file: string | Buffer, line: number | null, message: RegExp][] = [
   ["Latin-1", Buffer.from("a: 1\r\nb: é\r\n", "latin1"), 2, /UTF-8/],
+  ["UTF-16 without a byte order mark", Buffer.from("a: é\n", "utf16le"), 1, /byte order mark/],
+  ["big-endian UTF-16 without a mark", Buffer.from("a: 1\n", "utf16le").swap16(), 1, /byte order mark/],
+  ["half of a surrogate pair", Buffer.from("\ufeffa: 1\nb: \ud83d\n", "utf16le"), 2, /UTF-16/],
+  ["a last character that is cut", Buffer.from("a: 1\nb: é").subarray(0, -1), 2, /UTF-8/],
   ["a duplicate top-level mapping", "a:\n  b: 1\na:\n  c: 2", 3, /duplicate.*line 1/],
   ["a duplicate nested mapping", '{"a":{"b":{"c":1},\n"b":{"d":1}}}', 2, /duplicate/],
   ["a second document", "a: 1\n---\nb: 2", 3, /second/],

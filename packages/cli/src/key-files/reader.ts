@@ -1,8 +1,8 @@
 /**
  * Reads a key file as a stream: decodes it, finds its format, and checks that an export is complete.
  *
- *   decodeText ─┬─ JsonReader
- *               └─ LineSplitter ─ ExportFrame ─ YamlReader or EnvReader
+ *   decodeKeyFile ─┬─ JsonReader
+ *                  └─ LineSplitter ─ ExportFrame ─ YamlReader or EnvReader
  */
 
 import {
@@ -15,7 +15,7 @@ import {
 } from "@quorate/key-files/key-file";
 import { JsonReader } from "./json-reader.ts";
 import {
-  decodeText,
+  decodeKeyFile,
   ENTRY_LENGTH_MAX,
   type LineReader,
   LineSplitter,
@@ -44,7 +44,7 @@ export async function readKeyFile(
   options: { format: Format | null; name: string },
   visit: (entry: FileEntry) => void,
 ): Promise<{ exportedPrefix: Uint8Array | null }> {
-  const texts = decodeText(chunks);
+  const texts = decodeKeyFile(chunks);
   try {
     const head = await readHead(texts);
     const format = options.format ?? detectFormat(head, options.name);
@@ -77,7 +77,7 @@ async function readHead(texts: AsyncGenerator<string>): Promise<string> {
     while (head.length < length) {
       const next = await texts.next();
       if (next.done) return head;
-      head += head === "" ? next.value.replace(/^\ufeff/, "") : next.value;
+      head += next.value;
     }
     if (FIRST_CONTENT.test(head.slice(0, length / 2))) break;
   }

@@ -33,7 +33,7 @@ const saving = fc.constantFrom<(file: string) => string | Buffer>(
   (file) => file.replace(/[^\S\n]+$/gm, "").trimEnd(),
   (file) => `\ufeff${file.replaceAll("\n", "\r\n")}`,
   (file) => Buffer.from(`\ufeff${file}`, "utf16le"),
-  (file) => Buffer.from(file, "utf16le").swap16(),
+  (file) => Buffer.from(`\ufeff${file}`, "utf16le").swap16(),
   (file) => "\n".repeat(4090) + file,
 );
 

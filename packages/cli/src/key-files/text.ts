@@ -1,12 +1,13 @@
 /** Turns the bytes of a key file into text and lines, whichever encoding and line ends its editor chose. */
-import { isUtf8 } from "node:buffer";
+
+import type { TextDecoder } from "node:util";
 import { KeyFileError } from "@quorate/key-files/key-file";
+import { nullOnError } from "@quorate/platform";
+import { createTextDecoder, MARK_BYTES_MAX } from "@quorate/platform/text-decoding";
 
 /** The most characters of one line or entry. */
 export const ENTRY_LENGTH_MAX: number = 16 * 1024 * 1024;
 const PIECE_BYTES_MAX = 64 * 1024;
-
-type Encoding = "utf8" | "utf16le" | "utf16be";
 
 /** Receives the lines of a file, without their ends, numbered from 1. */
 export interface LineReader {
@@ -20,38 +21,65 @@ export interface TextReader {
   end(): void;
 }
 
-/** Yields the text, with "\n" for every line end. Throws a `KeyFileError` unless it is UTF-8 or UTF-16. */
-export async function* decodeText(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
-  let encoding: Encoding | null = null;
-  let pending: Buffer = Buffer.alloc(0);
-  let followsCarriageReturn = false;
-  let line = 1;
+/**
+ * Yields the text, with "\n" for every line end. Throws a `KeyFileError` unless it is UTF-8, or UTF-16 with a byte order
+ * mark. No format allows a NUL, so that refuses UTF-16 without a mark, too.
+ */
+export async function* decodeKeyFile(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  let decoder: KeyFileDecoder | null = null;
+  let head = Buffer.alloc(0);
 
   for await (const chunk of chunks) {
     for (let start = 0; start < chunk.length; start += PIECE_BYTES_MAX) {
-      pending = Buffer.concat([pending, chunk.subarray(start, start + PIECE_BYTES_MAX)]);
-      if (encoding === null && pending.length < 2) continue;
-      encoding ??= encodingOf(pending);
+      const piece = chunk.subarray(start, start + PIECE_BYTES_MAX);
+      if (decoder !== null) {
+        yield decoder.decode(piece, { stream: true });
+        continue;
+      }
 
-      const length = completeLength(pending, encoding);
-      if (length === 0) continue;
-      let text = decode(pending.subarray(0, length), encoding);
-      pending = pending.subarray(length);
-
-      if (followsCarriageReturn && text.startsWith("\n")) text = text.slice(1);
-      followsCarriageReturn = text.endsWith("\r");
-      if (text.includes("\r")) text = text.replace(/\r\n?/g, "\n");
-
-      const invalidAt = text.indexOf("\0");
-      if (invalidAt >= 0) throw notText(line + countLineEnds(text.slice(0, invalidAt)));
-      line += countLineEnds(text);
-      yield text;
+      head = Buffer.concat([head, piece]);
+      if (head.length < MARK_BYTES_MAX) continue;
+      decoder = new KeyFileDecoder(head);
+      yield decoder.decode(head, { stream: true });
     }
   }
 
-  if (pending.length === 0) return;
-  if (encoding !== null || !isUtf8(pending)) throw notText(line);
-  yield pending.toString();
+  yield decoder === null ? new KeyFileDecoder(head).decode(head) : decoder.decode();
+}
+
+/** Works like a `TextDecoder`, but unifies line ends, and tells the line of invalid text. */
+class KeyFileDecoder {
+  /** The strict decoder says whether bytes are invalid, and the lenient one where. */
+  readonly #strict: TextDecoder;
+  readonly #lenient: TextDecoder;
+  #followsCarriageReturn = false;
+  #line = 1;
+
+  constructor(head: Uint8Array) {
+    this.#strict = createTextDecoder(head, { fatal: true });
+    this.#lenient = createTextDecoder(head);
+  }
+
+  decode(bytes?: Uint8Array, options?: { stream: true }): string {
+    const text = this.#unifyLineEnds(this.#lenient.decode(bytes, options));
+
+    const isValid = nullOnError(() => this.#strict.decode(bytes, options)) !== null;
+    if (!isValid || text.includes("\0")) {
+      const line = this.#line + countLineEnds(text.slice(0, text.search(isValid ? /\0/ : /[\0\ufffd]/)));
+      throw new KeyFileError("the text is neither UTF-8 nor UTF-16 with a byte order mark; save it as UTF-8", line);
+    }
+
+    this.#line += countLineEnds(text);
+    return text;
+  }
+
+  #unifyLineEnds(text: string): string {
+    if (text === "") return text;
+
+    const endsSplitPair = this.#followsCarriageReturn && text.startsWith("\n");
+    this.#followsCarriageReturn = text.endsWith("\r");
+    return text.slice(endsSplitPair ? 1 : 0).replace(/\r\n?/g, "\n");
+  }
 }
 
 /** Passes text on line by line. */
@@ -115,46 +143,8 @@ export function parseBase64(text: string, line: number): Buffer {
   return Buffer.from(compact, "base64");
 }
 
-function encodingOf([first, second]: Buffer): Encoding {
-  if (second === 0 || (first === 0xff && second === 0xfe)) return "utf16le";
-  if (first === 0 || (first === 0xfe && second === 0xff)) return "utf16be";
-  return "utf8";
-}
-
-/** The length without a last character that is still incomplete. */
-function completeLength(bytes: Buffer, encoding: Encoding): number {
-  if (encoding !== "utf8") {
-    const length = bytes.length - (bytes.length % 2);
-    const highByte = bytes[encoding === "utf16le" ? length - 1 : length - 2] ?? 0;
-    const startsPair = highByte >= 0xd8 && highByte <= 0xdb;
-    return startsPair ? length - 2 : length;
-  }
-
-  for (let count = 1; count <= 3; count++) {
-    const byte = bytes[bytes.length - count] ?? 0;
-    const announcedCount = Math.clz32(~byte << 24);
-    if (announcedCount > count) return bytes.length - count;
-  }
-  return bytes.length;
-}
-
-/** Puts a NUL, which no format allows, into the first line that is invalid. May change `bytes`. */
-function decode(bytes: Buffer, encoding: Encoding): string {
-  if (encoding === "utf16be") bytes.swap16();
-  if (encoding !== "utf8") return bytes.toString("utf16le").replace(/\p{Surrogate}/u, "\0");
-  if (isUtf8(bytes)) return bytes.toString();
-
-  const repaired = Buffer.from(bytes.toString());
-  const invalidAt = repaired.findIndex((byte, index) => byte !== bytes[index]);
-  return `${bytes.toString("utf8", 0, invalidAt)}\0`;
-}
-
 function countLineEnds(text: string): number {
   let count = 0;
   for (let at = text.indexOf("\n"); at >= 0; at = text.indexOf("\n", at + 1)) count++;
   return count;
-}
-
-function notText(line: number): KeyFileError {
-  return new KeyFileError("the text is not valid UTF-8 or UTF-16", line);
 }

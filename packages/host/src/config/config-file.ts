@@ -6,7 +6,7 @@
 
 import { readFileSync } from "node:fs";
 import { type Log, parseDurationMs } from "@quorate/platform";
-import { decodeText } from "../system/text-decoding.ts";
+import { decodeText } from "@quorate/platform/text-decoding";
 import { FLAGS, type Flag, SETTING_BY_NAME } from "./flags.ts";
 import { likelyMeaning } from "./misspellings.ts";
 import { DROPPED_FLAGS, RENAMED_FLAGS } from "./old-flags.ts";

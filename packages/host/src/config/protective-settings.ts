@@ -4,7 +4,7 @@
  * message quotes a value, which may be a secret.
  */
 import { isTls, type ServiceUrl } from "@quorate/membership";
-import { cleanValue } from "../system/text-decoding.ts";
+import { cleanValue } from "../system/clean-value.ts";
 import { environmentName, SETTING_BY_NAME } from "./flags.ts";
 import { type Addresses, isLoopback } from "./listen-urls.ts";
 import { likelyMeaning } from "./misspellings.ts";

@@ -5,7 +5,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import type { Log, LogFields } from "@quorate/platform";
 import { HIDDEN } from "@quorate/platform";
-import { cleanValue, decodeText } from "../system/text-decoding.ts";
+import { createTextDecoder } from "@quorate/platform/text-decoding";
+import { cleanValue } from "../system/clean-value.ts";
 import { type Config, configOf } from "./config.ts";
 import { readConfigFile } from "./config-file.ts";
 import { environmentName, FLAG_BY_NAME, FLAGS, type Flag, IGNORED_FLAGS } from "./flags.ts";
@@ -278,7 +279,11 @@ export function rootPasswordIn(environment: Environment, log: Log): string | und
   if (!environment.ETCD_ROOT_PASSWORD_FILE && !environment.ETCD_ROOT_PASSWORD) return undefined;
   let text = environment.ETCD_ROOT_PASSWORD ?? "";
   try {
-    if (path) text = decodeText(readFileSync(path)).replace(/\n+$/, "");
+    if (path) {
+      const bytes = readFileSync(path);
+      // The mark stays in the text, so that it is reported like one in the variable.
+      text = createTextDecoder(bytes, { ignoreBOM: true }).decode(bytes).replace(/\n+$/, "");
+    }
   } catch (error) {
     // The error's message has the path, which may be the password itself, in the wrong variable.
     throw new ConfigError(`${source} cannot be read: ${(error as NodeJS.ErrnoException).code}`);

@@ -4,6 +4,8 @@
  *
  * This file is loaded only if there is a configuration file: the YAML library takes a seventh of an idle member's memory.
  */
+
+import { decodeText } from "@quorate/platform/text-decoding";
 import {
   type Document,
   isAlias,
@@ -15,7 +17,6 @@ import {
   parseAllDocuments,
   type YAMLMap,
 } from "yaml";
-import { decodeText } from "../system/text-decoding.ts";
 import { ConfigError } from "./settings.ts";
 
 export type FileValue = FileScalar | FileList | FileMap;
@@ -81,8 +82,7 @@ export function parseYaml(given: string): FileDocument {
  * it is empty. Throws like {@link parseYaml}.
  */
 export function readYaml(bytes: Buffer): unknown {
-  const text = decodeText(bytes).replace(/^\ufeff/, "");
-  const { root } = parseYaml(text);
+  const { root } = parseYaml(decodeText(bytes));
   return root === null ? null : plainValueOf(root, new Map());
 }
 

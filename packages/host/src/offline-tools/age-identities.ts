@@ -3,8 +3,8 @@
 import { closeSync, openSync, readSync } from "node:fs";
 import { homedir } from "node:os";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
+import { decodeText } from "@quorate/platform/text-decoding";
 import { hasPrivateKey, isIdentity } from "../config/age-keys.ts";
-import { decodeText } from "../system/text-decoding.ts";
 import { FileError } from "./errors.ts";
 import { isAge } from "./file-type-detection.ts";
 

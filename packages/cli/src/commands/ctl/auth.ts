@@ -1,7 +1,9 @@
 /** The authentication and RBAC commands: `quorate ctl auth`, `user` and `role`. */
+
 import { PermissionType, prefixEnd } from "@quorate/api";
 import { AuthRoleGetResponse, type Permission } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
+import { decodeText } from "@quorate/platform/text-decoding";
 import { UsageError } from "../../command/errors.ts";
 import type { Flag } from "../../command/flags.ts";
 import { type FlagValues, flag } from "../../command/flags.ts";
@@ -182,13 +184,12 @@ async function newPassword(user: string, isInteractive: boolean, { stdin, askPas
 }
 
 async function firstWord(stdin: NodeJS.ReadableStream): Promise<string> {
-  let text = "";
+  const chunks: Buffer[] = [];
   for await (const chunk of stdin) {
-    text += String(chunk);
-    if (text.includes("\n")) break;
+    chunks.push(Buffer.from(chunk));
+    if (chunk.includes("\n")) break;
   }
-  // The blanks that are skipped include a byte order mark.
-  return /^[^\S\n]*(\S*)/.exec(text)![1]!;
+  return /^[^\S\n]*(\S*)/.exec(decodeText(Buffer.concat(chunks)))![1]!;
 }
 
 const TYPES: Readonly<Record<string, number>> = {

@@ -6,7 +6,7 @@ import type { Session } from "../../session/session.ts";
 import { comparisonOf, txn } from "./txn.ts";
 
 /** Returns how many compares, success requests and failure requests the command parses from `input`. */
-async function countsOf(input: string): Promise<readonly number[]> {
+async function countsOf(input: string | Buffer): Promise<readonly number[]> {
   let counts: readonly number[] = [];
   const session = {
     call: async (_: unknown, { compare, success, failure }: Record<string, readonly unknown[]>) => {
@@ -28,6 +28,10 @@ test("a transaction file may lack trailing blank lines, and may start with a byt
   const alike = [file, file.slice(0, -1), file.slice(0, -2), `\ufeff${file}`, file.replaceAll("\n", "\r\n").trimEnd()];
   for (const input of alike) assert.deepEqual(await countsOf(input), [1, 1, 2], JSON.stringify(input));
   assert.deepEqual(await countsOf('mod("a") > "0"\n\nput a 1\n\n'), [1, 1, 0]);
+});
+
+test("a transaction file in UTF-16 is refused with the cause", async () => {
+  await assert.rejects(countsOf(Buffer.from("\ufeff\r\nput a 1\r\n\r\n", "utf16le")), /is UTF-16; save it as UTF-8/);
 });
 
 test("a transaction that is truncated before its failure requests is not executed", async () => {

@@ -2,8 +2,8 @@
 
 import { createHash, getFips } from "node:crypto";
 import { S3Client } from "@aws-sdk/client-s3";
+import { cleanValue } from "../../../system/clean-value.ts";
 import { MachineTimers } from "../../../system/clock.ts";
-import { cleanValue } from "../../../system/text-decoding.ts";
 import { BucketCredentials } from "./s3-credentials.ts";
 import { BucketRequests, type Timeouts } from "./s3-request-handler.ts";
 import { type RetryOptions, RetryStrategy } from "./s3-retries.ts";

@@ -10,7 +10,7 @@ import type { S3ClientConfig } from "@aws-sdk/client-s3";
 import { fromHttp } from "@aws-sdk/credential-provider-http";
 import { defaultProvider } from "@aws-sdk/credential-provider-node";
 import { externalDataInterceptor } from "@smithy/core/config";
-import { cleanValue } from "../../../system/text-decoding.ts";
+import { cleanValue } from "../../../system/clean-value.ts";
 import { CredentialsError, credentialsFailure } from "./s3-errors.ts";
 import { type Profile, readProfile, readText, type Variables } from "./s3-settings.ts";
 

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { property } from "@quorate/platform/testing";
-import { cleanValue } from "../../../system/text-decoding.ts";
+import { cleanValue } from "../../../system/clean-value.ts";
 import { FakeS3 } from "../../../testing/fake-s3.ts";
 import { openDestination } from "../../index.ts";
 import { settingsOf } from "./s3-settings.ts";

@@ -9,8 +9,9 @@ import { isIP } from "node:net";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { nullOnError } from "@quorate/platform";
+import { decodeText } from "@quorate/platform/text-decoding";
 import { externalDataInterceptor, parseKnownFiles } from "@smithy/core/config";
-import { cleanValue, decodeText } from "../../../system/text-decoding.ts";
+import { cleanValue } from "../../../system/clean-value.ts";
 
 /** The non-empty AWS_* environment variables, each passed through {@link cleanValue}, and HOME. */
 export type Variables = Readonly<Partial<Record<string, string>>>;
