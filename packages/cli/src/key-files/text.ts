@@ -135,12 +135,11 @@ export function parseJsonString(quoted: string): string | null {
   }
 }
 
-/** Decodes base64, ignoring whitespace. Throws a `KeyFileError` for anything else, which Node would skip. */
+/** Decodes base64, ignoring whitespace. Throws a `KeyFileError` for anything else, which `Buffer.from` would skip. */
 export function parseBase64(text: string, line: number): Buffer {
-  const compact = text.replace(/\s+/g, "");
-  const isValid = compact.length % 4 === 0 && !/[^A-Za-z0-9+/=]|=[^=]|===/.test(compact);
-  if (!isValid) throw new KeyFileError("the base64 is invalid", line);
-  return Buffer.from(compact, "base64");
+  const bytes = nullOnError(() => Uint8Array.fromBase64(text, { lastChunkHandling: "strict" }));
+  if (bytes === null) throw new KeyFileError("the base64 is invalid", line);
+  return Buffer.from(bytes);
 }
 
 function countLineEnds(text: string): number {

@@ -135,10 +135,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
   #state: "starting" | "running" | "stopping" = "starting";
   #signaledMs = 0;
   #exitCode = 0;
-  #finish!: () => void;
-  readonly #finished = new Promise<void>((resolve) => {
-    this.#finish = resolve;
-  });
+  readonly #finished = Promise.withResolvers<void>();
 
   constructor(command: readonly string[], options: ClusterSupervisorOptions) {
     super(command);
@@ -160,7 +157,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
     );
     for (const member of this.members) this.#startUnlessLost(member);
     this.#printWhileWaiting();
-    await this.#finished;
+    await this.#finished.promise;
     await this.#controlClosed;
     return this.#exitCode;
   }
@@ -515,7 +512,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
       this.#print("no member is left; the data stays, and the same command starts the cluster again");
       this.#stop(1);
     }
-    if (this.observers.every((each) => each.hasExited)) this.#finish();
+    if (this.observers.every((each) => each.hasExited)) this.#finished.resolve();
   }
 
   #exitedDuringStartup(member: Member, code: MemberExit["code"], reason: string): void {
@@ -610,7 +607,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
     this.#controlClosed = this.#closeControl?.() ?? this.#controlClosed;
     this.#exitCode = exitCode;
     for (const member of this.all) void member.stop();
-    if (this.all.every((member) => member.hasExited)) this.#finish();
+    if (this.all.every((member) => member.hasExited)) this.#finished.resolve();
   }
 
   /** Replaces the member IDs in a log line with the members' names. */

@@ -2,6 +2,8 @@
  * Converts between Unix time and local wall-clock time. A "reading" is a local time, encoded as a millisecond timestamp
  * whose UTC fields equal what the local clock shows. When daylight saving time begins, some readings never occur; when
  * it ends, some occur twice.
+ *
+ * `Date` supplies the offsets. Temporal takes a TZ in POSIX's form, such as `JST-9`, for UTC without an error.
  */
 const DAY_MS = 86_400_000;
 

@@ -33,11 +33,9 @@ export class HeldFiles implements Fence, DatabaseHolder {
   readonly roots: readonly string[];
   readonly files: Map<string, number | null> = new Map();
   lostPath: string | null = null;
-  #announceLoss: () => void = () => {};
+  readonly #loss = Promise.withResolvers<void>();
   /** Resolves when {@link lostPath} is set. */
-  readonly lost: Promise<void> = new Promise((resolve) => {
-    this.#announceLoss = resolve;
-  });
+  readonly lost: Promise<void> = this.#loss.promise;
   readonly #paths: MemberPaths;
   readonly #openFile: OpenFile;
   readonly #databaseFilesMax: number = databaseFilesMax(descriptorLimit());
@@ -144,7 +142,7 @@ export class HeldFiles implements Fence, DatabaseHolder {
   /** Returns true, and sets {@link lostPath}, if one of these files has been deleted, moved or replaced. */
   findLoss(paths: readonly string[] = [...this.files.keys()]): boolean {
     this.lostPath ??= firstLostOf(paths.map((path) => [path, this.files.get(path) ?? null]));
-    if (this.lostPath !== null) this.#announceLoss();
+    if (this.lostPath !== null) this.#loss.resolve();
     return this.lostPath !== null;
   }
 

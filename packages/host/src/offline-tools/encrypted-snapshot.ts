@@ -32,11 +32,9 @@ const HEADER_BYTES_MAX = 1024 * 1024;
  */
 export async function encryptFile(from: string, to: string, recipients: readonly string[]): Promise<void> {
   const encrypter = await encrypterFor(recipients);
-  await withHandle(open(from), (source) =>
-    withHandle(open(to, "wx", 0o600), async (target) => {
-      for await (const chunk of await encrypter.encrypt(streamOf(source))) writeFileSync(target.fd, chunk);
-    }),
-  );
+  await using source = await open(from);
+  await using target = await open(to, "wx", 0o600);
+  for await (const chunk of await encrypter.encrypt(streamOf(source))) writeFileSync(target.fd, chunk);
 }
 
 /**
@@ -61,14 +59,15 @@ export async function decryptToUnlinked(
   if (!head.includes("\n--- ")) throw damaged(path);
   const decrypter = await decrypterFor(identities);
   const descriptor = withFile("create a file in", directory, () => openUnlinked(directory));
-  const decrypt = async (source: FileHandle): Promise<void> => {
+  const decrypt = async (): Promise<void> => {
+    await using source = await open(path);
     if ((await source.stat()).size > availableBytesIn(directory)) {
       throw new RefusedError(`no space left in ${directory} to decrypt ${path}`);
     }
     for await (const chunk of await decrypter.decrypt(streamOf(source))) writeFileSync(descriptor, chunk);
   };
   try {
-    await withSystemErrors(() => withHandle(open(path), decrypt));
+    await withSystemErrors(decrypt);
     return descriptor;
   } catch (error) {
     closeSync(descriptor);
@@ -166,13 +165,4 @@ function streamOf(file: FileHandle): ReadableStream<Uint8Array> {
       else controller.enqueue(buffer.subarray(0, bytesRead));
     },
   });
-}
-
-async function withHandle(opening: Promise<FileHandle>, work: (file: FileHandle) => Promise<void>): Promise<void> {
-  const file = await opening;
-  try {
-    await work(file);
-  } finally {
-    await file.close();
-  }
 }

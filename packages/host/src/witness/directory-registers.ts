@@ -196,19 +196,16 @@ const KEEPS_CHANGING = "the witness's file keeps changing";
 async function shareLikeParent(path: string): Promise<void> {
   const parent = await stat(dirname(path));
   if ((parent.mode & STICKY) !== 0) return;
-  const directory = await open(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
-  try {
-    // A sandbox may deny chown. The directory then has the parent's group only if the parent has the setgid bit.
-    await directory.chown(-1, parent.gid).catch(() => {});
-    const { gid, mode } = await directory.stat();
-    const others = parent.mode & 0o007;
-    const group = gid === parent.gid ? parent.mode & 0o070 : others << 3;
-    // The setgid bit is dropped, because systemd's DynamicUser= rejects a chmod with it. The files' group does not matter.
-    await directory.chmod((mode & 0o777) | group | others);
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
+  await using directory = await open(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+
+  // A sandbox may deny chown. The directory then has the parent's group only if the parent has the setgid bit.
+  await directory.chown(-1, parent.gid).catch(() => {});
+  const { gid, mode } = await directory.stat();
+  const others = parent.mode & 0o007;
+  const group = gid === parent.gid ? parent.mode & 0o070 : others << 3;
+  // The setgid bit is dropped, because systemd's DynamicUser= rejects a chmod with it. The files' group does not matter.
+  await directory.chmod((mode & 0o777) | group | others);
+  await directory.sync();
 }
 
 /** Returns the names of the key's files. */

@@ -68,14 +68,11 @@ async function openPath(path: string): Promise<AuditOutput> {
 /** A file that cannot be read is assumed to end inside a line, because an empty line does less harm than a joined one. */
 async function endsInsideLine(path: string, sizeBytes: number): Promise<boolean> {
   if (sizeBytes === 0) return false;
-  const file = await open(path, O_RDONLY).catch(() => null);
+  await using file = await open(path, O_RDONLY).catch(() => null);
   if (file === null) return true;
-  try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(1), 0, 1, sizeBytes - 1);
-    return bytesRead === 1 && buffer[0] !== LINE_FEED;
-  } finally {
-    await file.close();
-  }
+
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(1), 0, 1, sizeBytes - 1);
+  return bytesRead === 1 && buffer[0] !== LINE_FEED;
 }
 
 async function placementOf(path: string, { dev, ino }: Stats): ReturnType<AuditOutput["placement"]> {

@@ -69,17 +69,14 @@ export class RunningServer {
   #isCheckingFiles = false;
   #keyDeletion: Promise<void> | null = null;
   /** Settles when the member is ready, is stopping, or has failed. */
-  readonly #ready: Promise<void>;
-  #becameReady: () => void = () => {};
-  /** Rejects `#ready`. Has no effect once startup has succeeded. */
-  #failedStart: (error: Error) => void = () => {};
+  readonly #ready = Promise.withResolvers<void>();
 
   /** Opens the server without starting the member. Rejects with the cause if that fails. */
   static async open(wanted: Config, log: ZapLog, hooks: ServerHooks, audit: AuditLog | null): Promise<RunningServer> {
     const opened: OpenedServer = await openServer(wanted, log, hooks, audit, {
       ready: () => {
         opened.registry?.service.caughtUp();
-        server.#becameReady();
+        server.#ready.resolve();
       },
       failed: (error) => server.#failed(error),
       corrupted: (why) => server.#obsolete("damaged", why),
@@ -100,10 +97,6 @@ export class RunningServer {
       dataDirectory: opened.config.dataDirectory,
       log: opened.log.for("recovery"),
       replaced: (interruption) => this.#interrupt(interruption),
-    });
-    this.#ready = new Promise((resolve, reject) => {
-      this.#becameReady = resolve;
-      this.#failedStart = reject;
     });
   }
 
@@ -202,7 +195,7 @@ export class RunningServer {
     if (isMember) this.#intervals.every(CHECK_EVERY_MS, () => void this.#opened.splits.check());
     observerController?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
     const waiting = new StartupProgress(member, platform.timers, log, (text) => this.#opened.hooks.waiting?.(text));
-    await Promise.all([this.#ready, move?.updateMemberList()]).finally(() => waiting.end());
+    await Promise.all([this.#ready.promise, move?.updateMemberList()]).finally(() => waiting.end());
     // The others count this member as started from now on, so its directory must say which member it holds.
     if (isMember && !this.#isStopping) this.#recovery.saveMemberList();
     // After a disaster recovery, returning old members may have elected their own leader (split brain). Check for that
@@ -375,7 +368,7 @@ export class RunningServer {
       return this.#interrupt(interruption);
     }
     void this.#opened.backups?.stop();
-    this.#failedStart(error);
+    this.#ready.reject(error);
     this.#callbacks?.onFailure(error);
   }
 
@@ -429,7 +422,7 @@ export class RunningServer {
 
     this.#isInterrupted = true;
     this.#isStopping = true;
-    this.#becameReady();
+    this.#ready.resolve();
     this.#callbacks?.onInterrupted(interruption);
   }
 
@@ -498,7 +491,7 @@ export class RunningServer {
 
   #stopTasks(): void {
     this.#isStopping = true;
-    this.#becameReady();
+    this.#ready.resolve();
     this.#intervals.stop();
     this.#opened.corruption.stop();
     this.#opened.findingLog.stop();

@@ -79,10 +79,7 @@ export const watch: CtlCommand = {
 /** Runs interactive mode until stdin ends or an error occurs. */
 async function interactive(session: Session, stream: WatchStream, preset: readonly string[]): Promise<void> {
   const { io } = session;
-  let fail: (error: unknown) => void = () => {};
-  const failed = new Promise<never>((_, reject) => {
-    fail = reject;
-  });
+  const { promise: failed, reject: fail } = Promise.withResolvers<never>();
   const readAll = async (): Promise<never> => {
     for await (const line of linesOf(io.stdin)) {
       const errorMessage = handleLine(line);
