@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 const ROOT = join(import.meta.dirname, "..");
-const SERVER_SOURCES = ["packages/{lifecycle,member,mvcc,platform,server,wal}/src/**/*.ts"];
+const SERVER_SOURCES = ["packages/{host,lifecycle,member,mvcc,platform,server,wal}/src/**/*.ts"];
 /** The modules whose one-word string constants are file names. */
 const FILE_SOURCES = [
   "packages/lifecycle/src/{directory,pki}/*.ts",
@@ -73,7 +73,7 @@ test("the data directory's page has every name that the source defines", () => {
     ...templates.map((template) => template.replaceAll(/\$\{[^}]*\}/g, "*")),
     ...found(/\b(?:join|resolve)\([\w.#]*(?:[dD]irectory|scratch), "([\w./-]+)"/g, server),
     ...found(/"([\w.-]+)"/g, constants.join("\n")),
-    ...found(/this\.write\("([\w.-]+)"/g, sourceOf(["packages/{lifecycle,server}/src/pki/*.ts"])),
+    ...found(/this\.write\("([\w.-]+)"/g, sourceOf(["packages/{host,lifecycle,server}/src/pki/*.ts"])),
   ];
   assert.deepEqual(missingFromPage(paths), []);
 });

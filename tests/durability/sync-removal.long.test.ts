@@ -14,7 +14,7 @@ import { syncSitesIn } from "./sync-sites.ts";
 
 const PACKAGES = join(import.meta.dirname, "../../packages");
 /** The other packages sync only through `Disk`, in code that the simulator and its mutants run. */
-const SOURCES = "{platform,server,local-cluster,cli,library,client/src/machine}/**/*.ts";
+const SOURCES = "{platform,host,server,local-cluster,cli,library,client/src/machine}/**/*.ts";
 
 /** The test file that guards a source file, and a pattern for the names of the tests that do. */
 const GUARDS: Readonly<Record<string, readonly [file: string, names: string]>> = {
