@@ -28,6 +28,19 @@ process.memoryUsage = () => {
 };
 process.memoryUsage.rss = rss;
 
+// open(O_EXLOCK | O_NONBLOCK) takes a lock that belongs to the open file and excludes fcntl locks, as Linux's F_OFD_SETLK does.
+const [O_EXLOCK, F_OFD_SETLK, F_WRLCK] = [0x20, 37, 1];
+const { openSync } = fs;
+fs.openSync = (path, flags, mode) => {
+  if (typeof flags !== "number" || (flags & O_EXLOCK) === 0) return openSync(path, flags, mode);
+  const descriptor = openSync(path, flags & ~O_EXLOCK, mode);
+  const { libc } = require("../../packages/host/src/system/libc.ts");
+  const { fcntl } = libc({ fcntl: { arguments: ["int32", "int32", "pointer"], return: "int32" } });
+  if (fcntl(descriptor, F_OFD_SETLK, new Int16Array(32).fill(F_WRLCK, 0, 1)) === 0) return descriptor;
+  fs.closeSync(descriptor);
+  throw Object.assign(new Error(`EAGAIN: resource temporarily unavailable, open '${path}'`), { code: "EAGAIN" });
+};
+
 // The keychain does not follow SSL_CERT_FILE.
 const tls = require("node:tls");
 const { getCACertificates } = tls;

@@ -25,8 +25,10 @@ interface Starter {
   line(): Promise<string>;
 }
 
-function start(directory: string, nodeFlags: readonly string[] = []): Starter {
-  const child = spawn(process.execPath, [...nodeFlags, HOLDER, directory], { stdio: ["pipe", "pipe", "inherit"] });
+function start(directory: string, nodeFlags: readonly string[] = [], ...more: string[]): Starter {
+  const child = spawn(process.execPath, [...nodeFlags, HOLDER, directory, ...more], {
+    stdio: ["pipe", "pipe", "inherit"],
+  });
   const lines: string[] = [];
   const waiting: ((line: string) => void)[] = [];
   let rest = "";
@@ -82,6 +84,22 @@ test("a Node without SQLite locks a directory, and excludes a Node that has it",
   } finally {
     await kill(holder.child);
   }
+});
+
+test("a holder that has copied its directory, which drops SQLite's lock, still excludes others", {
+  skip: process.platform !== "linux" && "it needs /proc",
+}, async () => {
+  const directory = newDirectory();
+  const holder = start(directory, [], newDirectory());
+  try {
+    await holder.line();
+    holder.child.stdin!.write("go\n");
+    assert.equal(await holder.line(), "held");
+    await assert.rejects(DirectoryLock.acquire(directory), new RegExp(`in use by process ${holder.child.pid}$`));
+  } finally {
+    await kill(holder.child);
+  }
+  (await DirectoryLock.acquire(directory)).release();
 });
 
 test("a directory with a long path can be locked", async () => {

@@ -19,7 +19,7 @@ import { dirname } from "node:path";
 import { textOrEmpty } from "./best-effort.ts";
 import { FileLock } from "./file-lock.ts";
 import { exists } from "./file-lookup.ts";
-import { holderOfDeleted, lockedFiles, writerOf } from "./proc-locks.ts";
+import { hasOpen, holderOfDeleted, lockedFiles, writerOf } from "./proc-locks.ts";
 
 const FILE = "lock";
 const FILES: readonly string[] = [".in-use", FILE];
@@ -73,6 +73,12 @@ export class DirectoryLock {
         if (file === null) throw new DirectoryLockError(directory, `it is in use by process ${holderOf(path)}`);
         lock.#files.push(file);
       }
+
+      // SQLite's lock is dropped when its process copies the directory, as the host of a member without FFI may.
+      const named = Number(holderInPidFile(directory));
+      if (hasOpen(named, `${directory}/${FILE}`))
+        throw new DirectoryLockError(directory, `it is in use by process ${named}`);
+
       for (const name of fs.readdirSync(directory)) {
         if (LEFTOVER.test(name) && name !== PID_FILE) fs.rmSync(`${directory}/${name}`, { force: true });
       }

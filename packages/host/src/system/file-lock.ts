@@ -3,7 +3,7 @@
  * nearly every file system supports and which also excludes processes in other containers.
  *
  * Node has no API for such locks, so its built-in SQLite takes them, which works on every system and on Bun. An embedded
- * member on Linux makes the system call itself, because the host program might copy the directory, which would drop
+ * member makes the system call itself, because the host program might copy the directory, which would drop
  * SQLite's lock. The two kinds exclude each other.
  */
 import {
@@ -103,8 +103,7 @@ export class FileLock {
 function locker(): LockFile {
   // A worker thread means an embedded member.
   const mayUseSqlite = isMainThread && process.getBuiltinModule("node:sqlite") !== undefined;
-  const bySystemCall = !mayUseSqlite && process.platform === "linux" ? nullOnError(descriptionLocker) : null;
-  return bySystemCall ?? sqliteLocker();
+  return (mayUseSqlite ? null : nullOnError(descriptionLocker)) ?? sqliteLocker();
 }
 
 function statusOf(path: string): BigIntStats | undefined {
@@ -224,12 +223,15 @@ const F_WRLCK = 1;
 const FLOCK_BYTES = 64;
 
 /**
- * Returns a locker that calls Linux's fcntl(F_OFD_SETLK). It locks the whole file, including the bytes that SQLite locks.
+ * Returns a locker that makes a system call: fcntl(F_OFD_SETLK) on Linux, and open(O_EXLOCK) on macOS. It locks the whole
+ * file, including the bytes that SQLite locks.
  *
  * The lock belongs to the open file description, not to the process as SQLite's does. It therefore survives when other
- * code opens and closes the file. Throws without FFI.
+ * code opens and closes the file. Throws on Linux without FFI, and on other systems.
  */
 export function descriptionLocker(): LockFile {
+  if (process.platform === "darwin") return lockByOpening;
+
   const lastError = errnoReader();
   const { fcntl } = libc({ fcntl: { arguments: ["int32", "int32", "pointer"], return: "int32" } });
 
@@ -244,4 +246,17 @@ export function descriptionLocker(): LockFile {
     if (error.errno === EAGAIN || error.errno === EACCES) return null;
     throw new Error("its file system has no file locks (fcntl)", { cause: error });
   };
+}
+
+/** The macOS flag that locks a file while opening it. Node has no constant for it. */
+const O_EXLOCK = 0x20;
+
+function lockByOpening(path: string): (() => void) | null {
+  try {
+    const descriptor = openSync(path, constants.O_RDWR | constants.O_NONBLOCK | O_EXLOCK);
+    return () => closeSync(descriptor);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "EAGAIN") return null;
+    throw error;
+  }
 }

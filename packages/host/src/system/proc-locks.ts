@@ -45,18 +45,21 @@ export function writerOf(path: string): number | null {
  * at the processes that hold any lock, and at `suspect`, because an OFDLCK lock names no process.
  */
 export function holderOfDeleted(path: string, suspect: number): number | null {
-  const directory = realpathSync(dirname(path));
-  const target = `${join(directory, basename(path))} (deleted)`;
   const holders = (readTable() ?? "").split("\n").map((line) => Number(LOCK.exec(line)?.[3]));
-  for (const id of new Set([suspect, ...holders])) {
-    if (!(id > 0) || id === process.pid) continue;
-    for (const name of nullOnError(() => readdirSync(`/proc/${id}/fd`)) ?? []) {
-      const link = `/proc/${id}/fd/${name}`;
-      // In another container, the same path may be on another volume.
-      if (nullOnError(() => readlinkSync(link) === target && statSync(link).dev === statSync(directory).dev)) return id;
-    }
-  }
-  return null;
+  return [...new Set([suspect, ...holders])].find((id) => hasOpen(id, `${path} (deleted)`)) ?? null;
+}
+
+/** True if `id` is another process, and is seen to have the file at `path` open. */
+export function hasOpen(id: number, path: string): boolean {
+  if (!(id > 0) || id === process.pid) return false;
+
+  const directory = realpathSync(dirname(path));
+  const target = join(directory, basename(path));
+  return (nullOnError(() => readdirSync(`/proc/${id}/fd`)) ?? []).some((name) => {
+    const link = `/proc/${id}/fd/${name}`;
+    // In another container, the same path may be on another volume.
+    return nullOnError(() => readlinkSync(link) === target && statSync(link).dev === statSync(directory).dev);
+  });
 }
 
 /** True if the text of /proc/locks lists a lock on this inode. Exported for tests. */
