@@ -95,7 +95,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<JobResult> 
       ? {}
       : { testNamePatterns: [options.name.replaceAll(/[\\^$.*+?()[\]{}|/]/g, "\\$&")] }),
     execArgv: [
-      // The same V8 flags as a member uses: packages/host/src/system/v8-thread-flags.ts.
+      // With V8's compilers in the background, `process.exit` can deadlock (nodejs/node#54918).
       "--no-concurrent-sparkplug",
       "--no-maglev-build-code-on-background",
       ...(isShared(job) ? FEWER_COLLECTIONS : []),

@@ -63,8 +63,7 @@ export async function renewMembers(
     throw new CommandError(`${foreign.url} is of another cluster than the member in ${directory}`);
   const early = ours.filter(({ chain }) => chain.slice(1).some((ca) => fromMsOf(ca) > Date.now()));
   if (early.length > 0) {
-    const cause =
-      "the CA certificate is not yet valid by this machine's clock, and an earlier release cannot reissue it";
+    const cause = "the CA certificate is not yet valid by this machine's clock";
     throw new CommandError([`${cause}.`, `${namesOf(early).join(", ")}: ${UPGRADE_ADVICE}`]);
   }
 

@@ -129,7 +129,6 @@ async function runFound({ dialect }: Program, found: Found<Command>, output: Out
   const { node: command, path, args } = found;
   const flags = [...(command.flags ?? []), ...found.flags, HELP];
   const place: Place = { path, flags, help: () => dialect.commandHelp(command, path, found.flags) };
-  if (command.outputPolicy !== undefined) standardOutput.policy = command.outputPolicy;
 
   try {
     const consumed = flagConsumedByNpmError(flags.map(({ name }) => name));
@@ -146,6 +145,7 @@ async function runFound({ dialect }: Program, found: Found<Command>, output: Out
 
     checkOperandCount(command, operands.length);
     checkRequired(command, values);
+    if (command.outputPolicy !== undefined) standardOutput.policy = command.outputPolicy;
     return (await command.run(values, operands, dashAt)) ?? EXIT.ok;
   } catch (error) {
     if (!isExpected(error)) throw error;

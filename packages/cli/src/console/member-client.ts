@@ -48,7 +48,7 @@ export class MemberClient {
   readonly #ip: string | undefined;
   readonly #dialer: Pick<TlsDialer, "connect">;
   readonly #pool: Agent = this.#newPool(["http/1.1"]);
-  /** The connections for requests as the certificate's user. A member of an earlier release selects "http/1.1". */
+  /** The connections for requests as the certificate's user. A member that lacks that protocol selects "http/1.1". */
   readonly #userPool: Agent = this.#newPool([CONSOLE_PROTOCOL, "http/1.1"]);
   /** The sockets that have connected and, with TLS, verified the member. Requests are sent on no other socket. */
   readonly #established = new WeakSet<Socket>();
