@@ -46,7 +46,7 @@ export type Arch = keyof typeof LOADERS;
 /** The directory below /usr/lib in which Debian and Ubuntu keep each architecture's libraries. */
 const MULTIARCH: Readonly<Record<Arch, string>> = { x64: "x86_64-linux-gnu", arm64: "aarch64-linux-gnu" };
 
-/** The newest symbol version that Node or an addon takes from glibc. tests/harness/symbol-versions.ts checks it. */
+/** The newest symbol version that Node takes from glibc. tests/harness/symbol-versions.ts checks it. */
 export const GLIBC_MIN = "2.28";
 
 /** The SHA-256 of bin/node, by npm package. The lock file does not cover these packages. */

@@ -12,10 +12,10 @@ const PROVIDED = /^(ld-linux-[\w-]+|lib(atomic|c|dl|gcc_s|m|pthread|resolv|rt|st
 
 const compare = new Intl.Collator("en", { numeric: true }).compare;
 
-/** Throws unless Node and the addons need exactly the glibc that the release demands, and no more than GCC 8's libraries. */
+/** Throws unless Node, the only native code, needs exactly the glibc that the release demands, and no more than GCC 8's libraries. */
 export function assertSymbolVersions(directory: string): void {
   const programs = globSync(["lib/node", "lib/**/*.node"], { cwd: directory });
-  assert.ok(programs.length > 1, "there is an addon");
+  assert.deepEqual(programs, ["lib/node"]);
   const headers = execFileSync("objdump", ["--private-headers", ...programs], { cwd: directory, encoding: "utf8" });
 
   for (const [, library] of headers.matchAll(/^ +NEEDED +(\S+)$/gm)) {
