@@ -66,6 +66,9 @@ export const PARSERS: Readonly<Record<string, string>> = {
   // Decisions, which get sequences of events instead of bytes.
   "state-machine": "lifecycle/src/supervisor/state-machine.test.ts",
   "merge-plan": "lifecycle/src/disaster-recovery/merge-plan.test.ts",
+  "merge-writes": "cli/src/recovery/merge-lost-writes.test.ts",
+  "undelete-plan": "cli/src/desired-state/undelete-plan.test.ts",
+  "console-undo": "console/src/keys/undo.test.ts",
   "recovery-lock": "lifecycle/src/disaster-recovery/recovery-lock.test.ts",
   findings: "cli/src/status/status-text.test.ts",
 };
