@@ -11,7 +11,6 @@
  * - The file's name identifies the builds that the file belongs to.
  * - The file ends with a checksum over the compiled code and the bundle's source.
  */
-import { basename, join } from "node:path";
 import type { Script as VmScript } from "node:vm";
 
 // Built-in modules are not loaded with `import`, because an ES import loads all of a module's lazy exports: for node:fs
@@ -19,6 +18,7 @@ import type { Script as VmScript } from "node:vm";
 const { accessSync, constants, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } =
   process.getBuiltinModule("node:fs");
 const { createRequire } = process.getBuiltinModule("node:module");
+const { basename, join } = process.getBuiltinModule("node:path");
 const { pathToFileURL } = process.getBuiltinModule("node:url");
 const { Script } = process.getBuiltinModule("node:vm");
 

@@ -2,10 +2,12 @@
  * Loads the code of `quorate ctl` in the built program, where that code is a separate bundle with a V8 compile cache.
  * The build (build/build.js) substitutes this file for ctl/ctl.ts.
  */
-import { subscribe } from "node:diagnostics_channel";
-import { join } from "node:path";
 import type * as start from "./commands/ctl/ctl.ts";
 import { runCompiled } from "./compile-cache.ts";
+
+// Importing them would take longer.
+const { subscribe } = process.getBuiltinModule("node:diagnostics_channel");
+const { join } = process.getBuiltinModule("node:path");
 
 /** The file name of the `ctl` bundle, which is in the same directory. build.js substitutes the value. */
 declare const CTL_FILE: string;

@@ -7,7 +7,6 @@
  * users could write to a shared directory.
  */
 
-import { basename, join } from "node:path";
 import { exitCommand, exitProcess } from "@quorate/host/system/process-exit";
 import { ignoresHangup, restoreDroppedEnvironment } from "./command/launcher-environment.ts";
 import { dispatch } from "./commands/dispatch.ts";
@@ -30,6 +29,7 @@ restoreDroppedEnvironment();
 
 // Importing node:fs would load all of its lazy exports, such as promises, streams and node:readline, which takes 6 ms.
 const { writeFileSync } = process.getBuiltinModule("node:fs");
+const { basename, join } = process.getBuiltinModule("node:path");
 
 // Set the process name that `top`, systemd, `pkill` and `killall` use on Linux. Node names every process "MainThread".
 if (process.platform === "linux") {
