@@ -102,6 +102,17 @@ test("a holder that has copied its directory, which drops SQLite's lock, still e
   (await DirectoryLock.acquire(directory)).release();
 });
 
+test("a PID file that a killed process has left does not keep out the thread that has its ID now", {
+  skip: process.platform !== "linux" && "it needs /proc",
+}, async () => {
+  const directory = newDirectory();
+  for (const id of fs.readdirSync("/proc/self/task")) {
+    fs.writeFileSync(`${directory}/lock.999999999999999`, `process ${id} on ${hostname()} uses this directory.\n`);
+    (await DirectoryLock.acquire(directory)).release();
+    assert.deepEqual(fs.readdirSync(directory), [".in-use", "lock"]);
+  }
+});
+
 test("a directory with a long path can be locked", async () => {
   const directory = `${newDirectory()}/${"deep".repeat(40)}`;
   fs.mkdirSync(directory);

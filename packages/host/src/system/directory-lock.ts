@@ -101,7 +101,8 @@ export class DirectoryLock {
     // files are as a holder leaves them when it releases the lock: all there, except the PID file.
     const mayBeHeld = fs.existsSync(`${directory}/${PID_FILE}`) || !paths.includes(`${directory}/${FILE}`);
     try {
-      if (lockedFiles(paths)?.length) return true;
+      if (lockedFiles(paths)?.length || hasOpen(Number(holderInPidFile(directory)), `${directory}/${FILE}`))
+        return true;
       // /proc/locks omits the locks of other containers and other hosts, so try the lock.
       for (const path of mayBeHeld ? paths : []) {
         const file = await FileLock.tryAcquire(path);

@@ -51,7 +51,9 @@ export function holderOfDeleted(path: string, suspect: number): number | null {
 
 /** True if `id` is another process, and is seen to have the file at `path` open. */
 export function hasOpen(id: number, path: string): boolean {
-  if (!(id > 0) || id === process.pid) return false;
+  // After a restart, the ID of the former process may be that of any thread of this one, which /proc resolves too.
+  const isOwn = (): boolean => statSync(`/proc/self/task/${id}`, { throwIfNoEntry: false }) !== undefined;
+  if (!(id > 0) || nullOnError(isOwn) !== false) return false;
 
   const directory = realpathSync(dirname(path));
   const target = join(directory, basename(path));
