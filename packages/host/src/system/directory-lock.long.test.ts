@@ -107,7 +107,7 @@ test("a PID file that a killed process has left does not keep out the thread tha
 }, async () => {
   const directory = newDirectory();
   for (const id of fs.readdirSync("/proc/self/task")) {
-    fs.writeFileSync(`${directory}/lock.999999999999999`, `process ${id} on ${hostname()} uses this directory.\n`);
+    fs.writeFileSync(`${directory}/lock.999999999999999`, `process ${id} on ${os.hostname()} uses this directory.\n`);
     (await DirectoryLock.acquire(directory)).release();
     assert.deepEqual(fs.readdirSync(directory), [".in-use", "lock"]);
   }
