@@ -17,6 +17,7 @@ export * from "./history-name.ts";
 export * from "./key-ranges.ts";
 export * from "./methods.ts";
 export * from "./one-write-lease.ts";
+export * from "./role-settings.ts";
 export * from "./staleness-bounds.ts";
 export * from "./unfit-member.ts";
 export * from "./validate.ts";

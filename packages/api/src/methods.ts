@@ -12,6 +12,7 @@ export type MethodKind = "unary" | "serverStream" | "bidi";
  * - validIfAny: nothing, but a token that is sent must be valid;
  * - byParts: the permissions of the methods that this one calls on the caller's behalf (locks and elections);
  * - identity: any valid token or certificate user;
+ * - observe: root, or a user with a role that may observe (role-settings.ts);
  * - root: a user with the role root;
  * - rootOrSelf: root, or a query for the caller's own user or one of the caller's roles;
  * - rootUnlessGet: identity to read, root to modify (Alarm);
@@ -24,6 +25,7 @@ export type PermissionClass =
   | "validIfAny"
   | "byParts"
   | "identity"
+  | "observe"
   | "root"
   | "rootOrSelf"
   | "rootUnlessGet"
@@ -174,7 +176,7 @@ export const METHODS: readonly MethodRow[] = [
  * Quorate's extension methods, whose messages are in extensions/. etcd members respond with UNIMPLEMENTED.
  */
 export const EXTENSION_METHODS: readonly MethodRow[] = [
-  row("quorate.Backups", "BackupList", ["/v3/quorate/backups/list"], "root", { learner: "served" }),
+  row("quorate.Backups", "BackupList", ["/v3/quorate/backups/list"], "observe", { learner: "served" }),
   row("quorate.Certificates", "CertificateList", ["/v3/quorate/certificates/list"], "root", { learner: "served" }),
   row("quorate.Certificates", "CertificateRevoke", ["/v3/quorate/certificates/revoke"], "root", { learner: "served" }),
   row("quorate.Diagnosis", "Report", ["/v3/quorate/diagnosis/report"], "identity", { learner: "served" }),
@@ -184,9 +186,10 @@ export const EXTENSION_METHODS: readonly MethodRow[] = [
   row("quorate.History", "Stamps", ["/v3/quorate/history/stamps"], "identity", { learner: "served" }),
   row("quorate.History", "Moment", ["/v3/quorate/history/moment"], "identity"),
   row("quorate.History", "Versions", ["/v3/quorate/history/versions"], "keys"),
-  row("quorate.Space", "SpaceUsage", ["/v3/quorate/space/usage"], "root", { learner: "served" }),
-  row("quorate.Space", "SpaceByPrefix", ["/v3/quorate/space/by-prefix"], "root"),
-  row("quorate.Traffic", "Top", ["/v3/quorate/traffic/top"], "root", { learner: "served" }),
+  row("quorate.Limits", "Holdings", ["/v3/quorate/limits/holdings"], "identity", { learner: "served" }),
+  row("quorate.Space", "SpaceUsage", ["/v3/quorate/space/usage"], "observe", { learner: "served" }),
+  row("quorate.Space", "SpaceByPrefix", ["/v3/quorate/space/by-prefix"], "observe"),
+  row("quorate.Traffic", "Top", ["/v3/quorate/traffic/top"], "observe", { learner: "served" }),
   row("quorate.Witness", "WitnessSet", ["/v3/quorate/witness/set"], "root", { response: "WitnessResponse" }),
   row("quorate.Witness", "WitnessRemove", ["/v3/quorate/witness/remove"], "root", { response: "WitnessResponse" }),
 ];

@@ -216,6 +216,15 @@ export class AuthStore {
     return isAdministrator(user) ? null : "PermissionDenied";
   }
 
+  /** Checks whether the caller may observe the cluster: its load, space, backups and authors. Administrators may. */
+  authorizeObserving(caller: Identity | null): ErrorKind | null {
+    const rejected = this.authorizeAdmin(caller);
+    if (rejected !== "PermissionDenied") return rejected;
+
+    const { roles } = this.#users.get(caller!.user)!;
+    return roles.some((name) => this.#roles.get(name)?.settings.mayObserve) ? null : rejected;
+  }
+
   /** Checks whether the caller may see a user. Administrators may see all users, others only themselves. */
   authorizeUserGet(caller: Identity | null, name: string): ErrorKind | null {
     const rejected = this.authorizeAdmin(caller);

@@ -8,7 +8,7 @@
  * A new permission (▲) is inserted after all permissions with a smaller or equal key.
  */
 
-import { PermissionType } from "@quorate/api";
+import { PermissionType, type RoleSettings, readRoleSettings } from "@quorate/api";
 import { Role as RoleMessage } from "@quorate/api/messages";
 import { compareBytes } from "@quorate/platform";
 import { firstNotBefore } from "@quorate/platform/binary-search";
@@ -38,6 +38,7 @@ export class Role {
   readonly permissions: readonly Permission[];
   #row: Uint8Array | null;
   #allowed: Allowed | null = null;
+  #settings: RoleSettings | null = null;
 
   /** Creates a role. `row` is the role's canonical encoding, if the caller already has that encoding. */
   constructor(name: string, permissions: readonly Permission[], row: Uint8Array | null = null) {
@@ -61,6 +62,12 @@ export class Role {
   get allowed(): Allowed {
     this.#allowed ??= allowedBy(this.permissions);
     return this.#allowed;
+  }
+
+  /** The role's limits, and whether it may observe. Read on first use. */
+  get settings(): RoleSettings {
+    this.#settings ??= readRoleSettings(this.permissions);
+    return this.#settings;
   }
 
   /**

@@ -3,6 +3,7 @@ export * from "./backups.ts";
 export * from "./certificates.ts";
 export * from "./diagnosis.ts";
 export * from "./history.ts";
+export * from "./limits.ts";
 export * from "./space.ts";
 export * from "./traffic.ts";
 export * from "./witness.ts";

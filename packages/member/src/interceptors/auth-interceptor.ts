@@ -114,6 +114,8 @@ export class AuthInterceptor {
         if (isGet) return caller === null ? "UserEmpty" : null;
         return this.#member.state.auth.authorizeAdmin(caller);
       }
+      case "observe":
+        return this.#member.state.auth.authorizeObserving(caller);
       case "root":
         return this.#member.state.auth.authorizeAdmin(caller);
       default:
