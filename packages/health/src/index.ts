@@ -28,6 +28,7 @@ export { witnessFindings } from "./findings/witness.ts";
 export { zoneOf } from "./findings/zones.ts";
 export type { DelayCause, FitnessReport, FitnessVerdict, LinkFault } from "./fitness-report.ts";
 export { type SecurityCheck, securityChecksOf } from "./insecure-settings.ts";
+export { checkLimitSupport, type LimitSupport, type ServerRelease } from "./limit-support.ts";
 export * from "./membership-plan.ts";
 export type { CallingObserver, ObserverState, SeenObserver, UpstreamReport } from "./observer-reports.ts";
 export { forPeerPort, type Observer, observersOf, unlistedCount } from "./observer-status.ts";
