@@ -11,6 +11,7 @@
  *     ├─ LeaseLostError         the lease has expired or was revoked
  *     ├─ AccessError            authentication failed, or permission was denied
  *     ├─ NoSpaceError           the database is full: only reads and deletes are accepted
+ *     ├─ LimitError             a limit of the user's role was reached; nothing was changed
  *     ├─ CodecError             a value is not what the key's codec expects
  *     └─ ClosedError            the client was closed
  *
@@ -57,7 +58,7 @@ export class StoreError extends Error {
   readonly code: StatusName;
   /** The member that responded, such as "https://a:2379"; "" if none did. */
   readonly endpoint: string;
-  /** True if the call is safe to retry and may then succeed. The client has already retried it until its timeout. */
+  /** True if the call is safe to retry and may then succeed. */
   readonly retryable: boolean;
 
   constructor(message: string, { code, endpoint = "", retryable = false, cause }: StoreErrorDetails) {
@@ -107,7 +108,10 @@ export class NotFoundError extends StoreError {}
 /** The lease has expired or was revoked, and its keys are gone. */
 export class LeaseLostError extends StoreError {}
 
-/** The user name or password is wrong, the user lacks permission, or the client certificate is revoked. */
+/**
+ * The user name or password is wrong, the user lacks permission, or the client certificate is revoked. The message of a
+ * denied read, write or watch names its keys, with their namespace.
+ */
 export class AccessError extends StoreError {}
 
 /**
@@ -115,6 +119,20 @@ export class AccessError extends StoreError {}
  * exception: etcd applies the write that fills its database and still returns this error.
  */
 export class NoSpaceError extends StoreError {}
+
+/**
+ * The call would exceed a limit of the user's role, and nothing was changed. The client has not retried it. `retryable`
+ * is true only for the limit "requests", which passes by itself.
+ */
+export class LimitError extends StoreError {
+  /** The name of the limit. */
+  readonly limit: "storage" | "requests" | "watches" | "leases";
+
+  constructor(message: string, details: StoreErrorDetails, limit: LimitError["limit"]) {
+    super(message, details);
+    this.limit = limit;
+  }
+}
 
 /** A value cannot be encoded, or stored bytes are not what the key's codec expects. */
 export class CodecError extends StoreError {}
@@ -137,6 +155,7 @@ identifyErrors({
   LeaseLostError,
   AccessError,
   NoSpaceError,
+  LimitError,
   CodecError,
   ClosedError,
 });

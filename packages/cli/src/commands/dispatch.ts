@@ -36,7 +36,8 @@ async function startRow(words: string[], programName: Context["programName"]): P
 
   const isUnwatched = args[0] === COMPLETION_REQUEST || row.isUnwatched?.(args);
   const memory = isUnwatched ? undefined : (await import("../memory/own-process.ts")).watchOwnMemory();
-  return row.start(args, { programName, memory });
+  const isImplied = args.length === words.length;
+  return row.start(args, { programName, memory, isImplied });
 }
 
 /** Most first words are commands of `ctl`, so that completes them, with the rows of the table in place of its other commands. */

@@ -7,6 +7,8 @@ import type { CommandIo } from "../session/session.ts";
 import type { CtlCommand, CtlGroup } from "../session/session-command.ts";
 
 export interface Context {
+  /** True if the row's name was not typed, as in `quorate get` for `quorate ctl get`. */
+  readonly isImplied?: boolean;
   /** The name under which the program was invoked. */
   readonly programName: "quorate" | "etcd" | "etcdctl";
   /** Absent for a command that is not watched. */
@@ -40,7 +42,7 @@ export async function startCluster(args: readonly string[], context: Context): P
 /** Starts `quorate ctl`. The build puts it into a bundle of its own, so what it rarely needs is passed in from here. */
 export async function startCtl(
   args: readonly string[],
-  { programName, memory }: Context,
+  { programName, memory, isImplied }: Context,
   guesses: readonly Guess[],
 ): Promise<number> {
   const isEtcdctl = programName === "etcdctl";
@@ -54,7 +56,8 @@ export async function startCtl(
       compactedAdvice: async (...given) => (await import("../history/compacted-advice.ts")).compactedAdvice(...given),
     }),
   };
-  return (await import("./ctl/ctl.ts")).startCtl(args, { path: isEtcdctl ? "etcdctl" : "quorate ctl", guesses, io });
+  const options = { path: isEtcdctl ? "etcdctl" : "quorate ctl", guesses, io, isShortCommand: isImplied && !isEtcdctl };
+  return (await import("./ctl/ctl.ts")).startCtl(args, options);
 }
 
 /** How a session finds the certificates of a member on this machine. */

@@ -5,7 +5,7 @@ import { methods } from "@quorate/client/cluster";
 import { CommandError } from "../command/errors.ts";
 import { displayText } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
-import { errorKindOf, failureOf } from "../session/session-command.ts";
+import { errorKindOf } from "../session/session-command.ts";
 
 /** True if the member refused a request because the user's roles do not allow it. */
 export function isDenied(error: unknown): boolean {
@@ -23,7 +23,7 @@ export async function explainDenial(session: Session, denial: unknown): Promise<
   const prefixes = await readablePrefixes(session);
   const rule = "ls needs permission to read the whole prefix";
   const advice = prefixes.length === 0 ? rule : `${rule}. You may list: ${prefixes.join(" ")}`;
-  return new CommandError(`${failureOf(denial).message}\n${advice}`);
+  return new CommandError(`${(denial as StoreError).message}\n${advice}`);
 }
 
 /** Users may read their own roles, but must ask by name. Returns no prefixes without --user, or if a call fails. */

@@ -6,7 +6,7 @@
  */
 
 import type { ErrorKind } from "@quorate/api";
-import { isUnfit } from "@quorate/client/cluster";
+import { deniedKeysText, isUnfit } from "@quorate/client/cluster";
 import type { Command, CommandGroup, Dialect } from "../command/command.ts";
 import { HELP_COMMAND } from "../command/command.ts";
 import { CommandError, EXIT, UsageError } from "../command/errors.ts";
@@ -31,6 +31,8 @@ interface CtlDialectOptions {
   readonly globalFlags: readonly Flag[];
   /** If true, errors are followed by hints on how to fix them, and not only by their causes. */
   readonly showsHints: boolean;
+  /** If true, a denial is followed by its keys, which etcdctl does not print. Default: `showsHints`. */
+  readonly namesDeniedKeys?: boolean;
   /** The list on the first help page. Default: none. */
   readonly sections?: readonly Section[];
   /** The commands outside `ctl` that a hint may suggest. Default: none. */
@@ -41,6 +43,7 @@ export function ctlDialect({
   program,
   globalFlags,
   showsHints,
+  namesDeniedKeys = showsHints,
   sections = [],
   guesses = [],
 }: CtlDialectOptions): Dialect {
@@ -93,7 +96,10 @@ export function ctlDialect({
 
     syntaxError: (message, help) => `Error: ${message}\n${usage(help)}\n`,
 
-    hint: (error, { path, flags }) => (showsHints ? hintFor(error, path, flags) : causeOf(error)),
+    hint(error, { path, flags }) {
+      const keys = namesDeniedKeys ? deniedKeysLine(error) : "";
+      return keys + (showsHints ? hintFor(error, path, flags) : causeOf(error));
+    },
 
     unknownCommand(word, root, path) {
       const meant = root.commands.map(({ name }) => name).filter((name) => isSimilar(word, name));
@@ -123,6 +129,12 @@ const HINTS: Partial<Record<ErrorKind, string>> = {
   RoleNotFound: "`quorate ctl role list` shows the roles",
   RootUserNotExist: "create it with `quorate ctl user add root`",
 };
+
+/** Returns the line that names the keys of a denied request, or "" if there is none or the message has them. */
+function deniedKeysLine({ message, cause }: Error): string {
+  const text = cause instanceof Error ? deniedKeysText(cause) : "";
+  return message.includes(text) ? "" : `${text}\n`;
+}
 
 /** Returns one line for each underlying cause that the error's message does not mention, or "" if there is none. */
 function causeOf({ message, cause }: Error): string {

@@ -1,7 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ErrorKind } from "@quorate/api";
-import { AccessError, ClosedError, TimeoutError, UnavailableError, UnknownOutcomeError } from "../errors.ts";
+import { RpcError, StatusCode } from "@quorate/rpc";
+import {
+  AccessError,
+  ClosedError,
+  LimitError,
+  TimeoutError,
+  UnavailableError,
+  UnknownOutcomeError,
+} from "../errors.ts";
 import { type Answer, FakeMember, FakePlatform } from "../testing/fake-members.ts";
 import { Cluster } from "./cluster.ts";
 import type { IssuedToken, User } from "./credentials.ts";
@@ -66,6 +74,31 @@ test("the selected member serves all calls, and the others get none", async () =
   for (let i = 0; i < 3; i++) call(setup);
   await setup.platform.passes(1000);
   assert.equal(member.calls.filter((name) => name === "Put").length, 4);
+  assert.equal(setup.platform.dials.length, 1);
+});
+
+const overLimit = (name: string): RpcError =>
+  new RpcError(StatusCode.ResourceExhausted, `etcdserver: over the ${name} limit of user ann`);
+
+test("a write that is over a limit fails at once, with a known outcome, and goes to no other member", async () => {
+  for (const limit of ["storage", "requests", "leases"]) {
+    const setup = setUp();
+    (await serving(setup)).answers.set("Put", overLimit(limit));
+    const outcome = call(setup);
+    await setup.platform.passes(1000);
+
+    const { error, afterMs } = outcome;
+    assert(error instanceof LimitError);
+    assert.deepEqual([error.limit, error.retryable, afterMs], [limit, limit === "requests", 0]);
+    assert.equal(setup.platform.dials.length, 1);
+  }
+});
+
+test("a client that connects while its user is over the limit of requests waits for the member", async () => {
+  const setup = setUp({ urls: [A] });
+  let refusalCount = 3;
+  setup.first.answers.set("AuthStatus", () => (refusalCount-- > 0 ? overLimit("requests") : {}));
+  await serving(setup);
   assert.equal(setup.platform.dials.length, 1);
 });
 

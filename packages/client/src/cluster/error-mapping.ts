@@ -8,6 +8,8 @@ import {
   ERROR_KINDS,
   ERRORS,
   type ErrorKind,
+  LIMIT_NAMES,
+  type LimitName,
   UNFIT_EXPLANATION,
   UNFIT_REFUSAL,
 } from "@quorate/api";
@@ -16,6 +18,7 @@ import { RpcError, StatusCode } from "@quorate/rpc";
 import {
   AccessError,
   CompactedError,
+  LimitError,
   NoSpaceError,
   NotFoundError,
   type StatusName,
@@ -77,6 +80,12 @@ export function isUnfit(error: unknown): boolean {
 /** True if a member cannot serve a call in its present state, although it still serves serializable reads. */
 export function isUnableToServe(error: unknown): boolean {
   return error instanceof RpcError && (isNoLeaderOrLearner(error) || isBehind(error) || isUnfit(error));
+}
+
+/** Returns the limit of a role for which a member has refused a call before proposing it; undefined for other errors. */
+export function exceededLimit({ code, message }: RpcError): LimitName | undefined {
+  if (code !== StatusCode.ResourceExhausted) return undefined;
+  return LIMIT_NAMES.find((name) => message.startsWith(`etcdserver: over the ${name} limit of `));
 }
 
 /** Returns an error's message for people. An unfit member's own text would mislead them. */
@@ -163,6 +172,7 @@ export function retryDecisionFor(error: RpcError): RetryDecision {
 function isRejection(error: RpcError, kind: ErrorKind | undefined): boolean {
   // With another code, the text is that of an inner call of the Lock service, which may have written before.
   if (error.message === UNFIT_REFUSAL) return isUnfit(error);
+  if (exceededLimit(error) !== undefined) return true;
   if (kind !== undefined) return !OUTCOME_UNKNOWN.has(kind) && kind !== "NoSpace";
   return (
     !OUTCOME_UNKNOWN_CODES.has(error.code) || error.message.startsWith(TOO_LARGE) || error.message === NOT_RECEIVED
@@ -185,6 +195,9 @@ export function toStoreError(error: RpcError, endpoint: string, isWrite: boolean
   }
   const { isTransient, mayRetrySameMember } = retryDecisionFor(error);
   const details = { code, endpoint, retryable: isTransient, cause: error };
+  const limit = exceededLimit(error);
+  if (limit !== undefined) return new LimitError(message, { ...details, retryable: limit === "requests" }, limit);
+
   switch (kind) {
     case "Compacted":
       return new CompactedError(message, details);

@@ -8,6 +8,7 @@ export type { ClientPlatform } from "./client-platform.ts";
 export { Cluster } from "./cluster.ts";
 export type { ClusterStream, StreamHandler } from "./cluster-stream.ts";
 export type { IssuedToken, User } from "./credentials.ts";
+export { deniedKeysText } from "./denied-keys.ts";
 export { type Endpoint, InvalidEndpoint, readEndpoints } from "./endpoints.ts";
 export { isBehind, isNoLeaderOrLearner, isUnableToServe, isUnfit, kindOf, messageOf } from "./error-mapping.ts";
 export type { Method } from "./rpc-methods.ts";

@@ -10,7 +10,7 @@ import { ioTimeout, NO_BYTES, type Timer } from "@quorate/platform";
 import { type CallOptions, type ClientCall, type Metadata, RpcClient, RpcError, StatusCode } from "@quorate/rpc";
 import type { ClientPlatform } from "./client-platform.ts";
 import { type Endpoint, idOf } from "./endpoints.ts";
-import { connectionProblem, decodeResponse, kindOf, retryDecisionFor } from "./error-mapping.ts";
+import { connectionProblem, decodeResponse, exceededLimit, kindOf, retryDecisionFor } from "./error-mapping.ts";
 import { alarm, authStatus, type Method, status, txn } from "./rpc-methods.ts";
 
 /** The keepalive interval. etcd disconnects clients that ping more often than every 5 s. */
@@ -253,7 +253,9 @@ class ReadinessProbe {
     const call = this.#rpc.unary(path, NO_BYTES, options, (error, response) => {
       if (!this.#calls.delete(call)) return;
       this.history = call.headers?.get(HISTORY) ?? "";
-      if (error !== null && retryDecisionFor(error).mayRetrySameMember && this.#msLeft > REFUSED_MS) {
+      const mayPass =
+        error !== null && (retryDecisionFor(error).mayRetrySameMember || exceededLimit(error) === "requests");
+      if (mayPass && this.#msLeft > REFUSED_MS) {
         this.notReadyReason = error;
         if (this.#calls.size === 0) this.#askAfter(REFUSED_MS);
       } else this.#end(error, response);

@@ -9,6 +9,7 @@ import { type ClientCall, type Metadata, RpcError, StatusCode } from "@quorate/r
 import { ClosedError, type StoreError } from "../errors.ts";
 import { type Abortable, listen, stopListening, type WaitLimits } from "./abortable-wait.ts";
 import type { Credentials } from "./credentials.ts";
+import { withDeniedRequest } from "./denied-keys.ts";
 import {
   decodeResponse,
   isBehind,
@@ -206,7 +207,8 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     const mayRepeat = decision.isTransient && (!this.#method.isWrite || decision.isNotApplied);
     const needsUser = decision.needsToken && !this.#credentials.canRetryWithNewToken(error, this.#metadata);
     if (!mayRepeat || needsUser || (decision.needsToken && ++this.#tokensRefused > TOKEN_RETRIES_MAX)) {
-      this.#fail(toStoreError(error, member.endpoint.url, this.#method.isWrite));
+      const failure = toStoreError(error, member.endpoint.url, this.#method.isWrite);
+      this.#fail(withDeniedRequest(failure, this.#method, this.#message));
       return;
     }
     this.#lastError = error;

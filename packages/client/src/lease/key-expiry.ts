@@ -1,6 +1,6 @@
 /** Implements the option `ttl` of a write: the key gets a lease of its own, which nobody renews. */
 import type { ClientCore } from "../core.ts";
-import { AccessError, ConflictError, StoreError } from "../errors.ts";
+import { AccessError, ConflictError, LimitError, StoreError } from "../errors.ts";
 import { type CallOptions, Deadline, type Duration } from "../keys/options.ts";
 import { isTtl } from "../keys/unknown-options.ts";
 import { grantForOneWrite, revokeId, ttlMsOf } from "./lease.ts";
@@ -52,6 +52,6 @@ export async function withExpiry<Result>(
  * that was written without a response.
  */
 function isRefusal(error: unknown): boolean {
-  if (error instanceof ConflictError || error instanceof AccessError || error instanceof RangeError) return true;
+  if ([ConflictError, AccessError, LimitError, RangeError].some((kind) => error instanceof kind)) return true;
   return error instanceof StoreError && error.code === "INVALID_ARGUMENT";
 }

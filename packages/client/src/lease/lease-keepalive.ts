@@ -9,7 +9,7 @@ import { Backoff, type Timer } from "@quorate/platform";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream, StreamHandler } from "../cluster/cluster-stream.ts";
 import { leaseKeepAlive } from "../cluster/rpc-methods.ts";
-import { ClosedError, type StoreError } from "../errors.ts";
+import { ClosedError, LimitError, type StoreError } from "../errors.ts";
 
 /** A lease, as {@link LeaseKeepAlive} sees it. */
 export interface RenewableLease {
@@ -208,7 +208,7 @@ export class LeaseKeepAlive {
     // permission error belongs to the oldest unanswered renewal.
     const [next] = this.#requestedMs.keys();
     if (error?.code === "PERMISSION_DENIED" && next !== undefined) this.#leases.get(next)!.refused(error);
-    else if (error?.code !== "UNAUTHENTICATED") stream?.abandon();
+    else if (error?.code !== "UNAUTHENTICATED" && !(error instanceof LimitError)) stream?.abandon();
   }
 
   #rest(): void {

@@ -15,6 +15,7 @@ import {
 import { Wait } from "../cluster/abortable-wait.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream } from "../cluster/cluster-stream.ts";
+import { withDeniedRead } from "../cluster/denied-keys.ts";
 import { rangeStream } from "../cluster/rpc-methods.ts";
 import { UNBOUNDED } from "../cluster/staleness-bounds.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
@@ -219,7 +220,7 @@ class RangeStream {
     this.#cluster = cluster;
     this.#stream = cluster.stream(rangeStream, {
       message: (buffer, start, end) => this.#received(RangeStreamResponse.decode(buffer, start, end), end - start),
-      ended: (error) => this.#ended(error),
+      ended: (error) => this.#ended(error && withDeniedRead(error, request)),
     });
     this.#stream.send(request);
     this.#stream.halfClose();

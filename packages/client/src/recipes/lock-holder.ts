@@ -1,6 +1,6 @@
 /** The common part of locks, semaphores and elections: waiting for, holding, releasing and losing ownership. */
 
-import { LeaseLostError, StoreError, UnknownOutcomeError } from "../errors.ts";
+import { LeaseLostError, LimitError, StoreError, UnknownOutcomeError } from "../errors.ts";
 import { CALL_OPTIONS, type CallOptions, type Duration, durationMs } from "../keys/options.ts";
 import type { OptionNames } from "../keys/unknown-options.ts";
 import type { LeaseState } from "../lease/lease.ts";
@@ -140,7 +140,7 @@ export class Hold {
       await this.#position.write(value, options);
     } catch (error) {
       const claimsNoChange = error instanceof StoreError && error.retryable && error !== options?.signal?.reason;
-      if (!claimsNoChange) throw error;
+      if (!claimsNoChange || error instanceof LimitError) throw error;
 
       // The write is retried like a read, so its error does not tell whether an attempt was applied.
       const { code, endpoint } = error;

@@ -421,7 +421,9 @@ export class Queue<Value> {
         else {
           // Idle consumers form a wait queue, and only the first consumer in it takes the next item. This avoids a
           // thundering herd.
-          position ??= await joinWaitQueue(this.#store, `__${this.#name}/waiting/`, lease, undefined, { signal });
+          position ??= await withRetries(this.#store, signal, () =>
+            joinWaitQueue(this.#store, `__${this.#name}/waiting/`, lease, undefined, { signal }),
+          );
           turn ??= position.turn(signal);
           turn.catch(() => {});
           losses = 0;

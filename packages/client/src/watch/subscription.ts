@@ -15,8 +15,13 @@
  */
 import { TOO_MANY_WATCH_EVENTS, watchCancelReasons } from "@quorate/api";
 import type { Event, Init, WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
+import type { Timer } from "@quorate/platform";
+import { RpcError, StatusCode } from "@quorate/rpc";
+import { jitteredBackoffMs } from "../cluster/abortable-wait.ts";
+import { withDeniedRead } from "../cluster/denied-keys.ts";
+import { toStoreError } from "../cluster/error-mapping.ts";
 import { UNBOUNDED } from "../cluster/staleness-bounds.ts";
-import { AccessError, CompactedError, StoreError, TimeoutError, UnavailableError } from "../errors.ts";
+import { AccessError, CompactedError, LimitError, StoreError, TimeoutError, UnavailableError } from "../errors.ts";
 import type { ByteRange } from "../keys/key-space.ts";
 import { isBefore, isOtherStore, readFromStore, type StoreHeader } from "./store-identity.ts";
 import type { Subscriber, Watcher, WatchStreams } from "./watch-streams.ts";
@@ -58,6 +63,11 @@ export interface SubscriptionStart {
 
 /** The number of consecutive rejected tokens after which the watch fails. */
 const TOKEN_RETRIES_MAX = 3;
+/**
+ * How often a watch that has been running tries again when it is refused for its user's number of watches. The member
+ * may still count the watcher that the new one replaces.
+ */
+const REPLACEMENT_RETRIES_MAX = 3;
 /** The delay before recreating a watcher that was canceled without a reason, which a proxy may do repeatedly. */
 const PAUSE_MS = 100;
 
@@ -67,6 +77,7 @@ export class Subscription implements Subscriber {
   readonly #options: SubscriptionOptions;
   readonly #receiver: Receiver;
   #watcher: Watcher | null = null;
+  #pause: Timer | null = null;
   /** The first revision that has not been delivered completely; 0 for the store's next revision. */
   #next: number;
   /** The number of events of revision `#next` that were delivered to the receiver. */
@@ -81,6 +92,9 @@ export class Subscription implements Subscriber {
   /** True if the next watcher starts one revision early, and skips that revision's events. */
   #overlaps = false;
   #tokensRefused = 0;
+  /** The number of consecutive refusals for a limit of the user's role. */
+  #limitRefusalCount = 0;
+  #wasCreated = false;
   #isRunning = false;
   /**
    * True until the first events arrive. The first events determine the real start revision. The revision in the
@@ -133,6 +147,7 @@ export class Subscription implements Subscriber {
   /** Cancels the watcher. A later `start` resumes after the last delivered event. */
   stop(): void {
     this.#isRunning = false;
+    this.#pause?.cancel();
     this.#watcher?.close();
     this.#watcher = null;
   }
@@ -172,6 +187,8 @@ export class Subscription implements Subscriber {
    */
   created(header: StoreHeader): boolean {
     this.#tokensRefused = 0;
+    this.#limitRefusalCount = 0;
+    this.#wasCreated = true;
     this.#told = 0;
     const isEarly = this.#awaitsStart && header.revision < this.#next - 1;
     // Replace the watcher in two cases. In the first, it was created with a start revision that the store has not
@@ -314,22 +331,35 @@ export class Subscription implements Subscriber {
   }
 
   /**
-   * Handles a watcher that the member canceled. If the member gave no reason, the watcher is recreated; otherwise the
-   * subscription fails.
+   * Handles a watcher that the member canceled. If the member gave no reason, or a limit that may pass, the watcher is
+   * recreated; otherwise the subscription fails.
    */
   #ended(reason: string, endpoint: string): void {
-    if (reason === "") {
-      this.#streams.cluster.platform.timers.after(PAUSE_MS, () => {
-        if (this.#watcher === null) this.#watch();
-      });
-      return;
-    }
+    if (reason === "") return this.#watchAfter(PAUSE_MS);
+
     const message = reason.replace(/^rpc error: code = \w+ desc = /, "");
+    const exhausted = toStoreError(new RpcError(StatusCode.ResourceExhausted, message), endpoint, false);
+    if (exhausted instanceof LimitError) return this.#limited(exhausted);
+
     const isRefused = reason === watchCancelReasons.PermissionDenied || STALE_TOKEN.has(reason);
-    if (isRefused) this.failed(new AccessError(message, { code: "PERMISSION_DENIED", endpoint }));
+    if (isRefused)
+      this.failed(withDeniedRead(new AccessError(message, { code: "PERMISSION_DENIED", endpoint }), this.#keys));
     else if (reason === watchCancelReasons.EmptyWatcherRange) {
       this.failed(new StoreError("the range is empty: its end is not after its start", { code: "INVALID_ARGUMENT" }));
     } else this.failed(new StoreError(message, { code: "UNKNOWN", endpoint }));
+  }
+
+  #limited(error: LimitError): void {
+    const mayPass = error.retryable || (this.#wasCreated && this.#limitRefusalCount < REPLACEMENT_RETRIES_MAX);
+    if (mayPass) this.#watchAfter(jitteredBackoffMs(this.#streams.cluster.platform.random, this.#limitRefusalCount++));
+    else this.failed(error);
+  }
+
+  #watchAfter(delayMs: number): void {
+    this.#pause?.cancel();
+    this.#pause = this.#streams.cluster.platform.timers.after(delayMs, () => {
+      if (this.#watcher === null) this.#watch();
+    });
   }
 
   /** Determines by a linearizable read whether the member is lagging or the store was replaced. */
@@ -349,6 +379,7 @@ export class Subscription implements Subscriber {
       // If the linearizable read timed out or found no member, create a new watcher, which triggers the same check
       // again.
       if (error instanceof TimeoutError || error instanceof UnavailableError) this.#watch();
+      else if (error instanceof LimitError) this.#limited(error);
       else this.failed(error as StoreError);
     }
   }

@@ -16,7 +16,7 @@ import { jitteredBackoffMs } from "../cluster/abortable-wait.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream, StreamHandler } from "../cluster/cluster-stream.ts";
 import { status, watch } from "../cluster/rpc-methods.ts";
-import { AccessError, ClosedError, type StoreError } from "../errors.ts";
+import { AccessError, ClosedError, LimitError, type StoreError } from "../errors.ts";
 import type { StoreHeader } from "./store-identity.ts";
 
 export class WatchStreams {
@@ -112,7 +112,7 @@ const SHARED_AGES_MAX = 64;
 function isPermanent(error: StoreError): boolean {
   return (
     error instanceof ClosedError ||
-    (error instanceof AccessError && !error.retryable) ||
+    ((error instanceof AccessError || error instanceof LimitError) && !error.retryable) ||
     error.code === "UNIMPLEMENTED" ||
     error.code === "INVALID_ARGUMENT"
   );

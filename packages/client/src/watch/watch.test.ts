@@ -4,7 +4,7 @@ import { watchCancelReasons } from "@quorate/api";
 import { type Init, WatchResponse } from "@quorate/api/messages";
 import { sweep } from "@quorate/platform/testing";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
-import { AccessError, ClosedError, CompactedError, TimeoutError } from "../errors.ts";
+import { AccessError, ClosedError, CompactedError, LimitError, TimeoutError } from "../errors.ts";
 import { json } from "../keys/codec.ts";
 import type { FakeCluster } from "../testing/fake-cluster.ts";
 import { FakeStore } from "../testing/fake-store.ts";
@@ -426,6 +426,49 @@ test("a watch fails if permission is denied, or if its tokens are always rejecte
     await scene.settle(200);
     assert(reading.error instanceof AccessError);
     assert.equal(scene.cluster.streams.length, 0);
+  }
+});
+
+test("a denied watch names its prefix", async () => {
+  const scene = new Scene();
+  scene.cluster.refusals = [watchCancelReasons.PermissionDenied];
+  const reading = new Reading(scene.store.namespace("pay/").watch(""));
+  await scene.settle();
+  assert.match(String(reading.error), /permission denied: the request would read the prefix "pay\/"$/);
+});
+
+const overLimit = (name: string): string => `etcdserver: over the ${name} limit of user ann`;
+
+test("a new watch that is over the limit of watches ends at once", async () => {
+  for (const start of ["", "rpc error: code = ResourceExhausted desc = "]) {
+    const scene = new Scene();
+    scene.cluster.refusals = Array(2).fill(start + overLimit("watches"));
+    const reading = new Reading(scene.watch(""));
+    await scene.settle(200);
+
+    assert(reading.error instanceof LimitError);
+    assert.deepEqual([reading.error.limit, scene.cluster.refusals.length], ["watches", 1]);
+  }
+});
+
+test("a watch that resumes outlasts refusals for requests, and a few for watches", async () => {
+  for (const [limit, count, survives] of [
+    ["requests", 6, true],
+    ["watches", 3, true],
+    ["watches", 4, false],
+  ] as const) {
+    const scene = new Scene();
+    const reading = new Reading(scene.watch(""));
+    await scene.settle();
+
+    scene.cluster.refusals = Array(count).fill(overLimit(limit));
+    scene.cluster.streams[0]!.break();
+    scene.cluster.write({ a: "1" });
+    await scene.settle(20);
+    assert.notEqual(scene.cluster.refusals.length, 0, "it pauses between its attempts");
+
+    await scene.settle(1000);
+    assert.deepEqual([reading.items.length, reading.error instanceof LimitError], [survives ? 1 : 0, !survives]);
   }
 });
 

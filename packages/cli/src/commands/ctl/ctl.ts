@@ -57,12 +57,15 @@ interface CtlOptions {
   readonly guesses?: readonly Guess[];
   /** For completing the first word of `quorate`: its own commands, and those of `ctl` that work there. */
   readonly topLevel?: { readonly rows: readonly Listed[]; readonly shortCommands: readonly string[] };
+  /** True for a command that was typed without `ctl`, such as `quorate get`. Default: false. */
+  readonly isShortCommand?: boolean | undefined;
   /** Overrides parts of the process's terminal. */
   readonly io?: Partial<CommandIo>;
 }
 
 /** Runs a `ctl` command, and resolves with the exit code that etcdctl would return. `args` are the last of the process. */
-export function startCtl(args: readonly string[], { path, guesses, topLevel, io: more }: CtlOptions): Promise<number> {
+export function startCtl(args: readonly string[], given: CtlOptions): Promise<number> {
+  const { path, guesses, topLevel, isShortCommand, io: more } = given;
   // When invoked as etcdctl, the output matches etcdctl's exactly, even in a terminal.
   const isEtcdctl = path === "etcdctl";
   const io: CommandIo = Object.assign(terminal({ isExact: isEtcdctl }), more);
@@ -77,7 +80,9 @@ export function startCtl(args: readonly string[], { path, guesses, topLevel, io:
   const commands = topLevel === undefined ? all : atTopLevel(all, topLevel);
   const root = { name: "ctl", summary: "A simple command line client for etcd3.", commands };
 
-  const dialect = ctlDialect({ program: path, globalFlags, showsHints: io.showsHints, sections, guesses });
+  const { showsHints } = io;
+  const namesDeniedKeys = showsHints || isShortCommand === true;
+  const dialect = ctlDialect({ program: path, globalFlags, showsHints, namesDeniedKeys, sections, guesses });
   const { stdout, stderr } = outputOf(io);
   // The texts of the commands are written with "quorate ctl".
   const output = { stdout: (text: string) => stdout(text.replaceAll("quorate ctl", path)), stderr };
