@@ -98,7 +98,7 @@ for (const [kind, start] of Object.entries(SERVERS)) {
 
       const { code, stderr } = await run("--user=ann:secret");
       assert.equal(code, 1);
-      assert.match(stderr, /permission denied\n.*You may list: app\/\n/);
+      assert.match(stderr, /permission denied: the request would read all keys\n.*You may list: app\/\n/);
     });
   });
 }
