@@ -98,7 +98,8 @@ for (const [kind, start] of Object.entries(SERVERS)) {
 
       const { code, stderr } = await run("--user=ann:secret");
       assert.equal(code, 1);
-      assert.match(stderr, /permission denied: the request would read all keys\n.*You may list: app\/\n/);
+      assert.match(stderr, /permission denied\n.* read all keys\. You may list: app\/\n/);
+      assert.match((await run("--user=ann:secret", "other/")).stderr, /the whole prefix "other\/"/);
     });
   });
 }

@@ -2,10 +2,11 @@
 import { PermissionType, prefixEnd } from "@quorate/api";
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
+import { quoted } from "@quorate/platform";
 import { CommandError } from "../command/errors.ts";
 import { displayText } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
-import { errorKindOf } from "../session/session-command.ts";
+import { errorKindOf, failureOf } from "../session/session-command.ts";
 
 /** True if the member refused a request because the user's roles do not allow it. */
 export function isDenied(error: unknown): boolean {
@@ -18,12 +19,12 @@ export function nullIfDenied(error: unknown): null {
   throw error;
 }
 
-/** Returns the error to show for `denial`, for which {@link isDenied} holds. */
-export async function explainDenial(session: Session, denial: unknown): Promise<CommandError> {
+/** Returns the error to show for `denial`, for which {@link isDenied} holds. The denied request is only a probe of `prefix`. */
+export async function explainDenial(session: Session, denial: unknown, prefix: Uint8Array): Promise<CommandError> {
   const prefixes = await readablePrefixes(session);
-  const rule = "ls needs permission to read the whole prefix";
+  const rule = `ls needs permission to read ${prefix.length === 0 ? "all keys" : `the whole prefix ${quoted(prefix)}`}`;
   const advice = prefixes.length === 0 ? rule : `${rule}. You may list: ${prefixes.join(" ")}`;
-  return new CommandError(`${(denial as StoreError).message}\n${advice}`);
+  return new CommandError(`${failureOf(denial).message}\n${advice}`);
 }
 
 /** Users may read their own roles, but must ask by name. Returns no prefixes without --user, or if a call fails. */

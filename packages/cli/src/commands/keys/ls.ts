@@ -34,10 +34,11 @@ quorate ls app/ -w json   # a line of JSON for each entry`,
   async run(session, operands) {
     if (operands.length > 1) throw new UsageError("ls takes at most one prefix");
 
+    const prefix = Buffer.from(bytesOf(operands[0] ?? ""));
     try {
-      await list(session, Buffer.from(bytesOf(operands[0] ?? "")));
+      await list(session, prefix);
     } catch (error) {
-      if (isDenied(error)) throw await explainDenial(session, error);
+      if (isDenied(error)) throw await explainDenial(session, error, prefix);
       if (!(error instanceof CompactedError)) throw error;
       throw new CommandError("the list is incomplete, because its revision was compacted: run this again");
     }
