@@ -11,20 +11,22 @@ export type MethodKind = "unary" | "serverStream" | "bidi";
  * - none: nothing; any token is ignored;
  * - validIfAny: nothing, but a token that is sent must be valid;
  * - byParts: the permissions of the methods that this one calls on the caller's behalf (locks and elections);
- * - identity: any valid token or certificate user;
+ * - identity: any valid token or certificate, even of a user that does not exist, such as a member's own;
+ * - user: a user that exists and is not suspended. The classes observe, keys and leaseKeys… require that too;
  * - observe: root, or a user with a role that may observe (role-settings.ts);
  * - root: a user with the role root;
  * - rootOrSelf: root, or a query for the caller's own user or one of the caller's roles;
  * - rootUnlessGet: identity to read, root to modify (Alarm);
  * - keys: permission on the key ranges that the request names or implies;
- * - leaseKeysWrite: identity, and write permission on every key attached to the lease;
- * - leaseKeysRead: identity, and read permission on the attached keys that the response lists or counts.
+ * - leaseKeysWrite: write permission on every key attached to the lease;
+ * - leaseKeysRead: read permission on the attached keys that the response lists or counts.
  */
 export type PermissionClass =
   | "none"
   | "validIfAny"
   | "byParts"
   | "identity"
+  | "user"
   | "observe"
   | "root"
   | "rootOrSelf"
@@ -109,7 +111,7 @@ export const METHODS: readonly MethodRow[] = [
 
   row("etcdserverpb.Watch", "Watch", ["/v3/watch"], "keys", { kind: "bidi" }),
 
-  row(LEASE, "LeaseGrant", ["/v3/lease/grant"], "identity"),
+  row(LEASE, "LeaseGrant", ["/v3/lease/grant"], "user"),
   row(LEASE, "LeaseRevoke", ["/v3/lease/revoke", "/v3/kv/lease/revoke"], "leaseKeysWrite"),
   row(LEASE, "LeaseKeepAlive", ["/v3/lease/keepalive"], "leaseKeysWrite", { kind: "bidi" }),
   row(LEASE, "LeaseTimeToLive", ["/v3/lease/timetolive", "/v3/kv/lease/timetolive"], "leaseKeysRead"),
@@ -183,8 +185,8 @@ export const EXTENSION_METHODS: readonly MethodRow[] = [
   row("quorate.Diagnosis", "DismissUnmerged", ["/v3/quorate/diagnosis/dismiss-unmerged"], "root", {
     learner: "served",
   }),
-  row("quorate.History", "Stamps", ["/v3/quorate/history/stamps"], "identity", { learner: "served" }),
-  row("quorate.History", "Moment", ["/v3/quorate/history/moment"], "identity"),
+  row("quorate.History", "Stamps", ["/v3/quorate/history/stamps"], "user", { learner: "served" }),
+  row("quorate.History", "Moment", ["/v3/quorate/history/moment"], "user"),
   row("quorate.History", "Versions", ["/v3/quorate/history/versions"], "keys"),
   row("quorate.Limits", "Holdings", ["/v3/quorate/limits/holdings"], "identity", { learner: "served" }),
   row("quorate.Space", "SpaceUsage", ["/v3/quorate/space/usage"], "observe", { learner: "served" }),

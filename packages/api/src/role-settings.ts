@@ -9,6 +9,7 @@
  * So the entries, rows and snapshots of a role stay etcd's, every member applies them alike, and `etcdctl role get` shows
  * them. A permission on a range that includes such a key sets nothing.
  */
+import { sizeText } from "@quorate/platform/formats";
 import { PermissionType } from "./enums.ts";
 
 /**
@@ -41,6 +42,9 @@ export type RoleSetting =
 
 /** A user with this role is refused everything, unless it also has the role root. The role needs no permissions. */
 export const SUSPENDED_ROLE = "quorate:suspended";
+
+/** All reserved keys start with this. */
+export const SETTING_KEY_PREFIX = "quorate:";
 
 const OBSERVE_KEY = "quorate:observe";
 const LIMIT_KEY = new RegExp(`^quorate:limit:(${LIMIT_NAMES.join("|")})=(0|[1-9][0-9]*)$`);
@@ -85,4 +89,23 @@ export function combineRoleSettings(settings: readonly RoleSettings[]): RoleSett
     }
   }
   return { mayObserve: settings.some(({ mayObserve }) => mayObserve), limits };
+}
+
+/** A limit that a user or role has reached. */
+export interface ReachedLimit {
+  readonly limit: LimitName;
+  readonly kind: "user" | "role";
+  readonly name: string;
+  readonly max: number;
+}
+
+/** Returns the message of the RESOURCE_EXHAUSTED error, like "etcdserver: over the leases limit of user ann (5000)". */
+export function overLimitMessage({ limit, kind, name, max }: ReachedLimit): string {
+  const amount = limit === "storage" ? sizeText(max) : limit === "requests" ? `${max}/s` : String(max);
+  return `etcdserver: over the ${limit} limit of ${kind} ${name} (${amount})`;
+}
+
+/** Returns the limit that an error message of {@link overLimitMessage} names; undefined for any other message. */
+export function limitNamedIn(message: string): LimitName | undefined {
+  return LIMIT_NAMES.find((name) => message.startsWith(`etcdserver: over the ${name} limit of `));
 }

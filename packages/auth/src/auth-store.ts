@@ -16,7 +16,7 @@
  * - only {@link AuthStore.authorize} and {@link AuthStore.authorizeKeys} decide whether a key may be read or written.
  */
 
-import { type ErrorKind, PermissionType } from "@quorate/api";
+import { type ErrorKind, PermissionType, SUSPENDED_ROLE } from "@quorate/api";
 import { User, type UserAddOptions } from "@quorate/api/messages";
 import { type Ascending, assert, NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import { firstNotBefore } from "@quorate/platform/binary-search";
@@ -36,6 +36,7 @@ import { isGrantable } from "./key-intervals.ts";
 import { type Allowed, allowedBy, type Permission, Role } from "./role.ts";
 import { compareNames, isSameBytes, type Listing, SortedNameMap } from "./sorted-name-map.ts";
 import type { Identity } from "./tokens.ts";
+import { ADMINISTRATOR_TERMS, BARRED_TERMS, termsUnder, type UserTerms } from "./user-terms.ts";
 
 /**
  * The name of the user that must exist before auth can be enabled, and of the role that makes a user an administrator.
@@ -99,6 +100,7 @@ export class AuthStore {
   readonly #roles = new SortedNameMap<Role>();
   /** The number of users per bcrypt prefix (algorithm and cost). */
   readonly #hashKinds = new Map<string, number>();
+  readonly #storageLimited = new Map<string, Role>();
   #usedBytes = 0;
   #isEnabled = false;
   #revision = 0;
@@ -132,8 +134,7 @@ export class AuthStore {
     tables.scan("authRoles", (key, value) => {
       const { name, keyPermission } = decodeRole(key, value);
       const role = new Role(Buffer.from(name).toString(), keyPermission);
-      this.#roles.set(role.name, role);
-      this.#usedBytes += role.usedBytes;
+      this.#setRole(role);
     });
   }
 
@@ -222,7 +223,24 @@ export class AuthStore {
     if (rejected !== "PermissionDenied") return rejected;
 
     const { roles } = this.#users.get(caller!.user)!;
-    return roles.some((name) => this.#roles.get(name)?.settings.mayObserve) ? null : rejected;
+    const mayObserve = roles.some((name) => this.#roles.get(name)?.settings.mayObserve);
+    return mayObserve && !roles.includes(SUSPENDED_ROLE) ? null : rejected;
+  }
+
+  /**
+   * Returns the terms on which a user is served. They decide only what a member accepts from its clients, and never how
+   * an entry is applied, because etcd does not know them.
+   */
+  termsOf(name: string): UserTerms {
+    const user = this.#users.get(name);
+    if (user === undefined) return BARRED_TERMS;
+    if (isAdministrator(user)) return ADMINISTRATOR_TERMS;
+    return termsUnder(user.roles.flatMap((role) => this.#roles.get(role) ?? []));
+  }
+
+  /** The roles that have a storage limit, by name. */
+  get storageLimitedRoles(): ReadonlyMap<string, Role> {
+    return this.#storageLimited;
   }
 
   /** Checks whether the caller may see a user. Administrators may see all users, others only themselves. */
@@ -432,6 +450,7 @@ export class AuthStore {
     const role = this.#roles.get(name);
     if (role === undefined) return "RoleNotFound";
     this.#roles.delete(name);
+    this.#storageLimited.delete(name);
     this.#usedBytes -= role.usedBytes;
     const revision = this.#revision;
     this.#generation++;
@@ -502,9 +521,15 @@ export class AuthStore {
     this.#tables.put("authUsers", nameBytes, User.encode({ name: nameBytes, password, roles, options }));
   }
 
-  #putRole(role: Role): void {
+  #setRole(role: Role): void {
     this.#usedBytes += role.usedBytes - (this.#roles.get(role.name)?.usedBytes ?? 0);
     this.#roles.set(role.name, role);
+    if (role.settings.limits.storage === undefined) this.#storageLimited.delete(role.name);
+    else this.#storageLimited.set(role.name, role);
+  }
+
+  #putRole(role: Role): void {
+    this.#setRole(role);
     this.#steps += Math.ceil(role.row.length / ROW_BYTES_PER_STEP);
     this.#tables.put("authRoles", Buffer.from(role.name), role.row);
   }

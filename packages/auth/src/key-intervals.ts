@@ -51,6 +51,11 @@ export class Intervals {
     this.#merged = merged;
   }
 
+  /** The allowed keys, as ascending intervals with gaps between them. */
+  get merged(): readonly Readonly<Interval>[] {
+    return this.#merged;
+  }
+
   /**
    * True if every key of a request's range is allowed. The range is the single key buffer[keyStart, keyEnd) if the
    * range end is empty, and all keys from there on if it is one zero byte. For an empty or inverted range, the result

@@ -8,7 +8,7 @@
  * A new permission (▲) is inserted after all permissions with a smaller or equal key.
  */
 
-import { PermissionType, type RoleSettings, readRoleSettings } from "@quorate/api";
+import { PermissionType, prefixEnd, type RoleSettings, readRoleSettings, SETTING_KEY_PREFIX } from "@quorate/api";
 import { Role as RoleMessage } from "@quorate/api/messages";
 import { compareBytes } from "@quorate/platform";
 import { firstNotBefore } from "@quorate/platform/binary-search";
@@ -32,6 +32,9 @@ export interface Allowed {
   readonly read: Intervals;
   readonly write: Intervals;
 }
+
+const SETTINGS_START = Buffer.from(SETTING_KEY_PREFIX);
+const SETTINGS_END = prefixEnd(SETTINGS_START);
 
 export class Role {
   readonly name: string;
@@ -64,9 +67,16 @@ export class Role {
     return this.#allowed;
   }
 
+  /** True if the role allows a write to some key. */
+  get mayWrite(): boolean {
+    return this.allowed.write.merged.length > 0;
+  }
+
   /** The role's limits, and whether it may observe. Read on first use. */
   get settings(): RoleSettings {
-    this.#settings ??= readRoleSettings(this.permissions);
+    this.#settings ??= readRoleSettings(
+      this.permissions.slice(this.#firstNotBefore(SETTINGS_START), this.#firstNotBefore(SETTINGS_END)),
+    );
     return this.#settings;
   }
 

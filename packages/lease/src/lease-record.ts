@@ -2,7 +2,9 @@
  * Encodes and decodes the rows of the table `lease` in etcd's format, so that snapshots can be exchanged with etcd:
  *
  *     key     ID, 8 bytes, big-endian, two's complement: negative IDs are valid and sort after the positive ones
- *     value   leasepb.Lease   08 ID   10 TTL   18 RemainingTTL          zero fields are absent
+ *     value   leasepb.Lease   08 ID   10 TTL   18 RemainingTTL   7a user          zero fields are absent
+ *
+ * The user, who was granted the lease, is our own field. etcd skips it.
  */
 import { RequestRejection } from "@quorate/api";
 import { Reader, varintSize, varintSizeBig, writeVarint, writeVarintBig } from "@quorate/protobuf";
@@ -47,12 +49,15 @@ export class LeaseRecordCorruptError extends Error {
 const ID = 0x08;
 const TTL = 0x10;
 const REMAINING_TTL = 0x18;
+const USER = 0x7a;
 const KEY_SIZE_BYTES = 8;
 
 interface LeaseRecord {
   readonly id: bigint;
   readonly ttlSeconds: number;
   readonly remainingTtlSeconds: number;
+  /** Absent if the lease was granted without authentication, or the row was written by etcd. */
+  readonly user?: string | undefined;
 }
 
 export function encodeLeaseKey(id: bigint): Uint8Array {
@@ -65,6 +70,9 @@ export function encodeLeaseRecord(lease: LeaseRecord): Uint8Array {
   let sizeBytes = 1 + varintSizeBig(lease.id);
   if (lease.ttlSeconds !== 0) sizeBytes += 1 + varintSize(lease.ttlSeconds);
   if (lease.remainingTtlSeconds !== 0) sizeBytes += 1 + varintSize(lease.remainingTtlSeconds);
+  const userBytes = lease.user === undefined ? 0 : Buffer.byteLength(lease.user);
+  if (userBytes !== 0) sizeBytes += 1 + varintSize(userBytes) + userBytes;
+
   const bytes = Buffer.allocUnsafe(sizeBytes);
   bytes[0] = ID;
   let at = writeVarintBig(bytes, 1, lease.id);
@@ -74,7 +82,11 @@ export function encodeLeaseRecord(lease: LeaseRecord): Uint8Array {
   }
   if (lease.remainingTtlSeconds !== 0) {
     bytes[at] = REMAINING_TTL;
-    writeVarint(bytes, at + 1, lease.remainingTtlSeconds);
+    at = writeVarint(bytes, at + 1, lease.remainingTtlSeconds);
+  }
+  if (userBytes !== 0) {
+    bytes[at] = USER;
+    bytes.write(lease.user!, writeVarint(bytes, at + 1, userBytes));
   }
   return bytes;
 }
@@ -85,6 +97,7 @@ export function decodeLeaseRecord(key: Uint8Array, value: Uint8Array): LeaseReco
   let id = 0n;
   let ttlSeconds = 0;
   let remainingTtlSeconds = 0;
+  let user: string | undefined;
   const reader = new Reader();
   reader.reset(value, 0, value.length);
   try {
@@ -93,6 +106,7 @@ export function decodeLeaseRecord(key: Uint8Array, value: Uint8Array): LeaseReco
       if (tag === ID) id = reader.int64Big();
       else if (tag === TTL) ttlSeconds = reader.int64();
       else if (tag === REMAINING_TTL) remainingTtlSeconds = reader.int64();
+      else if (tag === USER) user = Buffer.from(reader.bytes()).toString();
       else reader.skip(tag);
     }
   } catch (error) {
@@ -100,5 +114,5 @@ export function decodeLeaseRecord(key: Uint8Array, value: Uint8Array): LeaseReco
   }
   const keyId = new DataView(key.buffer, key.byteOffset, KEY_SIZE_BYTES).getBigInt64(0);
   if (id !== keyId || id === 0n) throw new LeaseRecordCorruptError(key, `holds lease ${id}`);
-  return { id, ttlSeconds, remainingTtlSeconds };
+  return { id, ttlSeconds, remainingTtlSeconds, ...(user && { user }) };
 }

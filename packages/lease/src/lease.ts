@@ -1,5 +1,5 @@
 /** A lease, and what refers to it. These objects are private to the lessor. */
-import type { Holder } from "@quorate/platform";
+import { type Holder, parseHolderName } from "@quorate/platform";
 import { type DeadlineEntry, NOT_IN_HEAP } from "./deadline-heap.ts";
 import { KeySet } from "./key-set.ts";
 
@@ -55,7 +55,7 @@ export class Lease implements DeadlineEntry {
    */
   ownCheckpoint = 0;
   waiters: RevokeWaiter[] | null = null;
-  /** Who was granted the lease. Null if unknown: the table, which is etcd's, does not store it. */
+  /** Who was granted the lease. Null if unknown: the table stores a user, but no address. */
   holder: Holder | null = null;
 
   constructor(id: bigint, ttlSeconds: number, remainingTtlSeconds: number) {
@@ -66,6 +66,12 @@ export class Lease implements DeadlineEntry {
 
   get order(): bigint {
     return this.id;
+  }
+
+  /** The user who was granted the lease, if that is known. */
+  get user(): string | undefined {
+    const holder = this.holder && parseHolderName(this.holder.name);
+    return holder?.kind === "user" ? holder.name : undefined;
   }
 
   /** The TTL that a new leader gives the lease: the checkpointed remainder, or else the full TTL. */

@@ -29,7 +29,7 @@
  */
 
 import { isOneWriteLease } from "@quorate/api";
-import { type Ascending, assert, type Clock, Holders, ShardedMap } from "@quorate/platform";
+import { type Ascending, assert, type Clock, Holders, holderName, ShardedMap } from "@quorate/platform";
 import { DeadlineHeap } from "./deadline-heap.ts";
 import { Promotion } from "./leader-promotion.ts";
 import { CheckpointEntry, Lease, type RevokeWaiter } from "./lease.ts";
@@ -151,7 +151,7 @@ export interface DueCheckpoint {
 }
 
 export class Lessor {
-  /** How many leases each client holds, of those granted since {@link load}. */
+  /** How many leases each user holds, and each address since {@link load}. */
   readonly holders: Holders = new Holders();
   readonly #clock: Clock;
   readonly #table: LeaseTable;
@@ -199,7 +199,9 @@ export class Lessor {
     scan((key, value) => {
       const record = decodeLeaseRecord(key, value);
       const ttlSeconds = this.effectiveTtlSeconds(record.ttlSeconds);
-      this.#leases.set(record.id, new Lease(record.id, ttlSeconds, record.remainingTtlSeconds));
+      const lease = new Lease(record.id, ttlSeconds, record.remainingTtlSeconds);
+      if (record.user !== undefined) lease.holder = this.holders.add(holderName({ user: record.user, address: "" }));
+      this.#leases.set(record.id, lease);
     });
   }
 

@@ -82,6 +82,7 @@ export class EventRouting {
         // later turns.
         if (state.hub.turnEnded()) member.watchReplay.begin();
         member.volumes.turnEnded();
+        member.userLimits.turnEnded();
         member.memory.changed();
         member.spaceQuota.turnEnded();
         member.compactor?.checkSpace?.();

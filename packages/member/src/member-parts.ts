@@ -11,6 +11,7 @@ import type { LeaderLease } from "./leader/leader-lease.ts";
 import type { LeaderTasks } from "./leader/leader-tasks.ts";
 import type { FastFailover, Leadership } from "./leader/leadership-transfer.ts";
 import type { PreferredLeader } from "./leader/preferred-leader.ts";
+import type { UserLimits } from "./limits/user-limits.ts";
 import type { MemberCallbacks } from "./member-host.ts";
 import type { MemberView } from "./member-view.ts";
 import type { MemoryAccount } from "./memory/memory-account.ts";
@@ -32,6 +33,7 @@ export interface MemberParts extends MemberView {
   readonly state: StateMachine;
   readonly consensus: Consensus;
   readonly proposals: Proposals;
+  readonly userLimits: UserLimits;
   readonly memory: MemoryAccount;
   readonly spaceQuota: SpaceQuota;
   readonly volumes: VolumeMonitor;

@@ -17,6 +17,7 @@ import type { Redirection } from "./interceptors/redirection.ts";
 import type { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import type { LeaderLease } from "./leader/leader-lease.ts";
 import type { Leadership } from "./leader/leadership-transfer.ts";
+import type { UserLimits } from "./limits/user-limits.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemoryAccount } from "./memory/memory-account.ts";
 import type { ReplicationSender } from "./observer/replication-sender.ts";
@@ -97,6 +98,8 @@ export interface MemberView {
   >;
   /** Proposes writes to Raft and reports their results. */
   readonly proposals: Pick<Proposals, "charge" | "count" | "propose" | "proposeChange">;
+  /** Holds users to the limits of their roles, and reports who holds what. */
+  readonly userLimits: Omit<UserLimits, "stop" | "turnEnded">;
   /** Says whether the memory suffices for what a client asks the member to keep. */
   readonly memory: MemoryAccount;
   /** Checks whether a write fits the storage quota, and reports the usage. */

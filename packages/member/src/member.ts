@@ -50,6 +50,7 @@ import { LeaderTasks } from "./leader/leader-tasks.ts";
 import { FastFailover, Leadership, type TimeoutReason } from "./leader/leadership-transfer.ts";
 import { PreferredLeader } from "./leader/preferred-leader.ts";
 import { RetentionCompactor } from "./leader/retention-compactor.ts";
+import { UserLimits } from "./limits/user-limits.ts";
 import type { MemberCallbacks, PeerDeps } from "./member-host.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemberParts } from "./member-parts.ts";
@@ -92,6 +93,7 @@ export class Member implements MemberParts {
   readonly state: StateMachine;
   readonly consensus: Consensus;
   readonly proposals: Proposals;
+  readonly userLimits: UserLimits;
   readonly memory: MemoryAccount;
   readonly spaceQuota: SpaceQuota;
   readonly volumes: VolumeMonitor;
@@ -256,6 +258,7 @@ export class Member implements MemberParts {
       new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, limits, counters }, options),
     );
     this.proposals = proposals;
+    this.userLimits = own(new UserLimits(state, options, flush));
     this.memory = new MemoryAccount({ state, proposals }, options.memoryLimits);
     // An observer's storage and memory do not limit writes, because it must not block the cluster with a NOSPACE alarm.
     // Its writes are checked by the member that relays them, against that member's limits.

@@ -6,6 +6,16 @@ export interface Holder {
   readonly count: number;
 }
 
+/** Returns the name under which a client holds things: its user, or else its address. */
+export function holderName({ user, address }: { readonly user: string; readonly address: string }): string {
+  return user === "" ? `address ${address}` : `user ${user}`;
+}
+
+/** The inverse of {@link holderName}. */
+export function parseHolderName(text: string): { readonly kind: "user" | "address"; readonly name: string } {
+  return { kind: text.startsWith("user ") ? "user" : "address", name: text.slice(text.indexOf(" ") + 1) };
+}
+
 export class Holders {
   readonly #byName = new Map<string, { readonly name: string; count: number }>();
 
@@ -29,6 +39,11 @@ export class Holders {
 
   countOf(name: string): number {
     return this.#byName.get(name)?.count ?? 0;
+  }
+
+  /** Returns the clients that hold something. */
+  all(): Iterable<Holder> {
+    return this.#byName.values();
   }
 
   /** Returns the client that holds the most, or null if none holds anything. */

@@ -21,7 +21,7 @@ export { editDistance } from "./edit-distance.ts";
 export { isNoSpace, lacksSpace, Rejection } from "./errors.ts";
 export { type HolderOf, itemsOfHeaviestHolder, UsageTally } from "./fair-share.ts";
 export { escaped, losslessText, quoted } from "./go-quoting.ts";
-export { type Holder, Holders } from "./holders.ts";
+export { type Holder, Holders, holderName, parseHolderName } from "./holders.ts";
 export { Intervals } from "./intervals.ts";
 export type {
   Clock,

@@ -125,6 +125,7 @@ const CASES: readonly [string, string, object, Expected][] = [
   ["/quorate.Space/SpaceUsage", "SpaceUsageRequest", {}, ROOT_ONLY],
   ["/quorate.Space/SpaceByPrefix", "SpaceByPrefixRequest", {}, ROOT_ONLY],
   ["/quorate.Traffic/Top", "TopRequest", {}, ROOT_ONLY],
+  ["/quorate.Limits/Holdings", "HoldingsRequest", {}, ANY_USER],
 ];
 
 interface Bench {

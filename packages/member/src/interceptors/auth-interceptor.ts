@@ -4,7 +4,7 @@
  * the method knows which keys a request touches, so key-based methods admit every user here, and the method or the
  * applier checks each key (state-machine/key-permissions.ts).
  *
- *   unary, server stream   call ─▶ caller known? ─┬─ yes ─▶ allowed? ─▶ the method
+ *   unary, server stream   call ─▶ caller known? ─┬─ yes ─▶ within the user's limit? ─▶ allowed? ─▶ the method
  *                                                 └─ no: a copy of the request waits until the token is resolved
  *   stream                 each message ─▶ authenticate ─▶ the method ({@link AuthenticatedStream})
  *
@@ -24,6 +24,9 @@ import { Authenticator } from "./authenticator.ts";
 import { callerOf, hasInvalidToken } from "./caller-identity.ts";
 import { type BufferedCall, RequestBuffer } from "./request-buffer.ts";
 import type { Handler } from "./unary-method.ts";
+
+/** The methods that a user who is suspended or does not exist may not call, besides those that need root or to observe. */
+const NEEDING_USER: ReadonlySet<PermissionClass> = new Set(["user", "keys", "leaseKeysRead", "leaseKeysWrite"]);
 
 export class AuthInterceptor {
   readonly #member: MemberView;
@@ -47,7 +50,10 @@ export class AuthInterceptor {
         open: (call) => new AuthenticatedStream(this.#authenticator, this.#buffer, method.open(call)),
       };
     }
+    const needsUser = NEEDING_USER.has(permission);
     const admit: typeof method.handle = (call, buffer, start, end) => {
+      if (!this.#member.userLimits.admitsRequest(call, needsUser)) return;
+
       let rejection: ErrorKind | null;
       try {
         rejection = this.#refusal(permission, call, buffer, start, end);
@@ -106,6 +112,7 @@ export class AuthInterceptor {
         // no key.
         return caller === null && end > start ? "UserEmpty" : null;
       case "identity":
+      case "user":
       case "leaseKeysRead":
       case "leaseKeysWrite":
         return caller === null ? "UserEmpty" : null;

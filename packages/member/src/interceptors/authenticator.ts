@@ -150,6 +150,7 @@ export class StreamCaller {
    * Returns an error if the caller lacks permission to read these keys, and null otherwise. Call {@link refusal} first.
    */
   refusalOf(key: Uint8Array, rangeEnd: Uint8Array): ErrorKind | null {
+    if (this.#member.userLimits.isBarred({ state: this.#identity })) return "PermissionDenied";
     return checkRange(this.#member.state.auth, this.#identity, Access.Read, key, rangeEnd);
   }
 

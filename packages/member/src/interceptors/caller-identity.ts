@@ -4,7 +4,7 @@
  */
 import { ADDRESS_BYTES_MAX } from "@quorate/api";
 import type { Identity } from "@quorate/auth";
-import { plainAddress } from "@quorate/platform";
+import { holderName, plainAddress } from "@quorate/platform";
 import type { ServerCall, ServerPeer } from "@quorate/rpc";
 
 /**
@@ -35,11 +35,7 @@ export function clientOf(call: ServerCall): unknown {
   return userOf(call) ?? call.connection;
 }
 
-/** Returns the name under which a client holds leases and watchers: its user, or else its address. */
-export function holderName({ user, address }: { readonly user: string; readonly address: string }): string {
-  return user === "" ? `address ${address}` : `user ${user}`;
-}
-
+/** Returns the name under which the call's client holds leases and watchers. */
 export function holderOf(call: ServerCall): string {
   return holderName({ user: userOf(call) ?? "", address: addressOf(call).text });
 }

@@ -24,6 +24,14 @@ export function whenEnded(ended: (error: ErrorKind | null) => void): ProposalHan
 /** A handler that ignores the result. It is for proposals that a periodic task repeats if they are lost. */
 export const IGNORED: ProposalHandler = { applied: () => {}, failed: () => {} };
 
+/** What a write will add to something that a limit counts. It is part of `of.pending` while its proposal is pending. */
+export interface Claim {
+  readonly of: { pending: number };
+  readonly amount: number;
+}
+
+export const NO_CLAIMS: readonly Claim[] = [];
+
 export class PendingProposal implements Proposal {
   readonly idLow: number;
   readonly handler: ProposalHandler;
@@ -36,6 +44,7 @@ export class PendingProposal implements Proposal {
   data: Uint8Array = NO_BYTES;
   /** What applying the entry may add to the account of memory. */
   chargedBytes = 0;
+  claims: readonly Claim[] = NO_CLAIMS;
   isAbandoned = false;
   proposedTerm = 0;
   leaderTerm: number | null = null;
@@ -82,11 +91,13 @@ export class PendingProposals {
   }
 
   /** Charges the newest proposal, if it is pending and of this call. */
-  chargeNewest(call: ServerCall, bytes: number): void {
+  chargeNewest(call: ServerCall, bytes: number, claims: readonly Claim[]): void {
     const pending = this.#slots[slotOf(this.#newest, this.#slots)];
     if (pending?.call !== call) return;
     pending.chargedBytes += bytes;
     this.#chargedBytes += bytes;
+    pending.claims = claims;
+    addToPending(claims, 1);
   }
 
   get count(): number {
@@ -116,6 +127,7 @@ export class PendingProposals {
     this.#count--;
     this.#sizeBytes -= pending.data.length;
     this.#chargedBytes -= pending.chargedBytes;
+    addToPending(pending.claims, -1);
     return pending;
   }
 
@@ -158,6 +170,10 @@ export class PendingProposals {
     for (const pending of old) if (pending !== null) slots[slotOf(pending.idLow, slots)] = pending;
     this.#slots = slots;
   }
+}
+
+function addToPending(claims: readonly Claim[], sign: 1 | -1): void {
+  for (let i = 0; i < claims.length; i++) claims[i]!.of.pending += sign * claims[i]!.amount;
 }
 
 /** The initial length of the ring buffer, which must be a power of two. */

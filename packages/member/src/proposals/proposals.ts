@@ -45,7 +45,9 @@ import type { ApplyResult } from "../state-machine/apply-result.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { EntrySlabs } from "./entry-slabs.ts";
 import {
+  type Claim,
   IGNORED,
+  NO_CLAIMS,
   PendingProposal,
   PendingProposals,
   type ProposalHandler,
@@ -142,9 +144,12 @@ export class Proposals {
     return this.#pending.chargedBytes;
   }
 
-  /** Charges the operation that was just proposed for `call` until it ends. One that was rejected costs nothing. */
-  charge(call: ServerCall, bytes: number): void {
-    this.#pending.chargeNewest(call, bytes);
+  /**
+   * Charges the operation that was just proposed for `call` until it ends: `bytes` to the account of memory, and `claims`
+   * to the limits of its user. One that was rejected costs nothing.
+   */
+  charge(call: ServerCall, bytes: number, claims: readonly Claim[] = NO_CLAIMS): void {
+    this.#pending.chargeNewest(call, bytes, claims);
   }
 
   /**

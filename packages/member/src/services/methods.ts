@@ -15,6 +15,7 @@ import { historyMethods } from "./history/history.ts";
 import { KvWrites, kvMethods } from "./kv/kv.ts";
 import { KvReads, keyVersions } from "./kv/kv-reads.ts";
 import { leaseMethods } from "./lease/lease.ts";
+import { limitMethods } from "./limits/holdings.ts";
 import { electionMethods } from "./locks/election.ts";
 import { LocalMethods } from "./locks/in-process-calls.ts";
 import { lockMethods } from "./locks/lock.ts";
@@ -53,6 +54,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     reportMethod(member, options.ofProcess, options.collectClusterReport),
 
     ...historyMethods(member),
+    ...limitMethods(member),
     ...spaceMethods(member),
     ...trafficMethods(member),
   ];

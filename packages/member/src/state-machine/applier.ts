@@ -46,11 +46,10 @@ import {
   type TxnInput,
   txnCost,
 } from "@quorate/mvcc";
-import { assert, type SlicedWork, type WorkBudget } from "@quorate/platform";
+import { assert, holderName, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import { latin1Text } from "@quorate/platform/bytes";
 import { type ConfChange, type ConfState, decodeConfChange, type Entry, EntryType, NO_NODE } from "@quorate/raft";
 import type { MemberCounters } from "../counters/member-counters.ts";
-import { holderName } from "../interceptors/caller-identity.ts";
 import { originOfRequest } from "./alarms.ts";
 import { type AppliedState, CONF_STATE_KEY, confStateJson } from "./applied-state.ts";
 import { ApplyResult } from "./apply-result.ts";

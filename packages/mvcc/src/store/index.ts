@@ -5,6 +5,7 @@ export type { KvHash } from "./hash.ts";
 export { type CheckpointReader, type CheckpointTask, IndexRestore } from "./index-restore.ts";
 export { RecordView } from "./key-value.ts";
 export type { RangeResult, RangeScan } from "./range.ts";
+export type { KeyInterval, PutSize, RangeSizes } from "./range-sizes.ts";
 export type { RecordCache, RecordList } from "./record-list.ts";
 export type { DeleteRangeInput, PutInput, TxnInput } from "./requests.ts";
 export { CompactedError, FutureRevisionError, isSingleKey } from "./requests.ts";

@@ -15,6 +15,7 @@ import type { KeyIndex } from "../key-index/key-index.ts";
 import { CreateRevisionCache } from "./create-revision-cache.ts";
 import { RecordView } from "./key-value.ts";
 import { PageCounts } from "./page-counts.ts";
+import { RangeSizes } from "./range-sizes.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
 
 /** The revision of a store that was never written to. */
@@ -51,6 +52,8 @@ export class StoreState {
   /** Must be notified of every key creation and deletion once the store is open. */
   readonly createRevisionCache: CreateRevisionCache;
   readonly pageCounts: PageCounts = new PageCounts();
+  /** Must be notified of every change of a key's live bytes. */
+  readonly rangeSizes: RangeSizes = new RangeSizes(this);
   /** The main revision of the last committed write transaction. */
   revision: number = FIRST_REVISION;
   /** The sub revision of the last change in `revision`, or 0 if unknown. A hint for finding the newest record. */

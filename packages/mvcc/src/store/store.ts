@@ -56,6 +56,7 @@ import {
   type VersionsInput,
   versionsOf,
 } from "./range.ts";
+import type { RangeSizes } from "./range-sizes.ts";
 import { ReadTxn } from "./read-txn.ts";
 import type { DeleteRangeInput, PutInput, RangeInput, TxnInput } from "./requests.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
@@ -144,6 +145,10 @@ export class Store {
   /** The number of keys that exist at {@link revision}. */
   get keyCount(): number {
     return this.#write.isOpen ? this.#write.keyCountBefore : this.#state.index.liveKeyCount;
+  }
+
+  get rangeSizes(): RangeSizes {
+    return this.#state.rangeSizes;
   }
 
   get backend(): Backend {

@@ -214,7 +214,7 @@ export class WriteTxn {
   ): void {
     assert(this.#isOpen, "a put is within a transaction");
     assert(keyEnd > keyStart, "a key is not empty");
-    const { index, backend, counts } = this.#state;
+    const { index, backend, counts, rangeSizes } = this.#state;
     counts.puts++;
     counts.putBytes += keyEnd - keyStart + valueEnd - valueStart;
     const main = this.#state.revision + 1;
@@ -263,10 +263,12 @@ export class WriteTxn {
         lease,
       );
     }
+    const liveBytesBefore = index.liveBytes;
     if (slot === NONE) slot = index.put(key, keyStart, keyEnd, main, sub, position, size, lease !== 0n);
     else index.putAt(slot, main, sub, position, size, lease !== 0n);
     if (lease !== 0n) index.cacheLease(index.newest(slot), lease);
     this.#changed(slot);
+    if (!rangeSizes.isEmpty) rangeSizes.changed(key, keyStart, keyEnd, index.liveBytes - liveBytesBefore);
     const { createRevisionCache: creations } = this.#state;
     if (!isUpdate && !creations.isEmpty) creations.created(key.subarray(keyStart, keyEnd), slot, main);
     if (oldLease !== lease) this.#moveLease(key.subarray(keyStart, keyEnd), oldLease, lease);
@@ -346,14 +348,16 @@ export class WriteTxn {
     const size = tombstoneSize(keyLength);
     const createRevision = index.createRevision(slot);
     const position = backend.appendTombstone(main, sub, size, slot, this.#tombstones);
+    const liveBytesBefore = index.liveBytes;
     index.tombstone(slot, main, sub, position, size);
     this.#changed(slot);
 
-    const { createRevisionCache: creations } = this.#state;
-    if (creations.isEmpty && oldLease === 0n) return;
+    const { createRevisionCache: creations, rangeSizes } = this.#state;
+    if (creations.isEmpty && rangeSizes.isEmpty && oldLease === 0n) return;
 
     if (keyLength > this.#key.length) this.#key = new Uint8Array(2 * keyLength);
     const key = this.#key.subarray(0, index.copyKey(slot, this.#key, 0));
+    if (!rangeSizes.isEmpty) rangeSizes.changed(key, 0, key.length, index.liveBytes - liveBytesBefore);
     if (!creations.isEmpty) creations.deleted(key, createRevision, main);
     if (oldLease !== 0n) this.#moveLease(key, oldLease, 0n);
   }

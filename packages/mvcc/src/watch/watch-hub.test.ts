@@ -889,8 +889,10 @@ test("delivering to watchers of many ranges costs more budget than delivering to
 test("a watcher is charged to its stream's client, with its key, until it is cancelled or its stream closes", () => {
   const fixture = new Fixture({});
   const { hub } = fixture;
-  const stream = hub.openStream(new RecordingSink(0), "user ann");
+  const stream = hub.openStream(new RecordingSink(0));
+  hub.setHolder(stream, "address local");
   const short = fixture.watch("a", {}, stream);
+  hub.setHolder(stream, "user ann");
   const shortBytes = hub.usedBytes;
 
   fixture.watch("b".repeat(1001), {}, stream);

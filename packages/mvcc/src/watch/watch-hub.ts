@@ -146,13 +146,17 @@ export class WatchHub {
     return this.#live.hasPending || this.#registry.ready.length > 0 || this.#leaving.length > 0;
   }
 
-  /** `holder` names the stream's client. */
-  openStream(sink: WatchSink, holder = ""): WatchStream {
+  openStream(sink: WatchSink): WatchStream {
     this.#enter();
-    const stream = new WatchStream(sink, holder);
+    const stream = new WatchStream(sink);
     this.#streams.add(stream);
     this.#leave();
     return stream;
+  }
+
+  /** Names the client of a stream, under which its present and future watchers count in {@link holders}. */
+  setHolder(stream: WatchStream, holder: string): void {
+    if (holder !== stream.holder) this.#registry.setHolder(stream, holder);
   }
 
   /**

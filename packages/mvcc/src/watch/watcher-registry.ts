@@ -55,6 +55,14 @@ export class WatcherRegistry {
     this.holders.remove(watcher.stream.holder);
   }
 
+  setHolder(stream: WatchStream, holder: string): void {
+    for (let i = 0; i < stream.watchers.size; i++) {
+      this.holders.remove(stream.holder);
+      this.holders.add(holder);
+    }
+    stream.holder = holder;
+  }
+
   /** Marks a watcher as synced, because it has caught up or starts at a future revision. */
   sync(watcher: Watcher): void {
     assert(watcher.state === "unsynced", "only an unsynced watcher becomes synced");

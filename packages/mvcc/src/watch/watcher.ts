@@ -115,8 +115,8 @@ export interface WatchSink {
 
 export class WatchStream implements Linked<WatchStream> {
   readonly sink: WatchSink;
-  /** The name of the client that holds the watchers. */
-  readonly holder: string;
+  /** The name of the client that holds the watchers. Only the registry changes it. */
+  holder = "";
   readonly watchers: ShardedMap<bigint, Watcher> = new ShardedMap();
   /** The queue of unsynced watchers. A served watcher moves to the back. */
   readonly unsynced: LinkedList<Watcher> = new LinkedList();
@@ -140,9 +140,8 @@ export class WatchStream implements Linked<WatchStream> {
   before: WatchStream | null = null;
   after: WatchStream | null = null;
 
-  constructor(sink: WatchSink, holder: string) {
+  constructor(sink: WatchSink) {
     this.sink = sink;
-    this.holder = holder;
   }
 }
 

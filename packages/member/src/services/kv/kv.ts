@@ -2,7 +2,7 @@
  * Implements the etcdserverpb.KV service. Writes become Raft proposals here, and get their response once the entry is
  * applied. kv-reads.ts serves ranges and read-only transactions.
  *
- *   within the quota? ─▶ validate ─▶ propose ··· entry applied ─▶ respond
+ *   within the user's limits and the quota? ─▶ validate ─▶ propose ··· entry applied ─▶ respond
  *
  * The request buffer is only valid until the handler returns; the log entry holds a copy. A request that is not in
  * canonical protobuf form is re-encoded for the Raft log, because members of other versions might decode it
@@ -40,7 +40,7 @@ import { callerOf } from "../../interceptors/caller-identity.ts";
 import { headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { putCharge, txnCharge } from "../../memory/memory-account.ts";
-import type { PendingProposal, ProposalHandler } from "../../proposals/pending-proposals.ts";
+import { NO_CLAIMS, type PendingProposal, type ProposalHandler } from "../../proposals/pending-proposals.ts";
 import { failThrown, failWith, respondWith, responseWriter } from "../../responses/respond.ts";
 import type { ApplyResult } from "../../state-machine/apply-result.ts";
 import { checkTxn as authorizeTxn } from "../../state-machine/key-permissions.ts";
@@ -145,7 +145,8 @@ export class KvWrites {
       return;
     }
     const costBytes = PUT_OVERHEAD_BYTES + (view.keyEnd - view.keyStart) + (view.valueEnd - view.valueStart);
-    if (!this.#member.spaceQuota.admitsWrite(call, costBytes)) return;
+    const claims = this.#member.userLimits.claimPut(call, view);
+    if (claims === null || !this.#member.spaceQuota.admitsWrite(call, costBytes)) return;
     const rejection = checkPutView(view);
     if (rejection !== null) {
       failWith(call, rejection);
@@ -158,7 +159,7 @@ export class KvWrites {
       const canonical = encodePutRequest(view);
       this.#member.proposals.propose(RaftOp.Put, canonical, 0, canonical.length, handler, call, key);
     }
-    this.#member.proposals.charge(call, putCharge(view.keyEnd - view.keyStart, view.lease));
+    this.#member.proposals.charge(call, putCharge(view.keyEnd - view.keyStart, view.lease), claims);
   }
 
   deleteRange(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
@@ -199,6 +200,8 @@ export class KvWrites {
       const keys = firstKeysOf(txn);
       if (keys !== undefined) this.#member.options.traffic?.setKeys(call, keys.key, keys.rangeEnd ?? NO_BYTES);
       const costBytes = txnCost(txn);
+      const claims = costBytes > 0 ? this.#member.userLimits.claimTxn(call, txn) : NO_CLAIMS;
+      if (claims === null) return;
       if (costBytes > 0 && !this.#member.spaceQuota.admitsWrite(call, costBytes)) return;
       checkTxn(txn, maxTxnOps);
       if (!this.#member.memory.admitsDeletesOf(txn)) return refuseDelete(call);
@@ -212,7 +215,7 @@ export class KvWrites {
         const canonical = encodeTxnRequest(txn);
         this.#member.proposals.propose(RaftOp.Txn, canonical, 0, canonical.length, this.#txnHandler, call, null);
       }
-      if (costBytes > 0) this.#member.proposals.charge(call, txnCharge(txn));
+      if (costBytes > 0) this.#member.proposals.charge(call, txnCharge(txn), claims);
     } catch (error) {
       if (error instanceof TooManyValues) failWith(call, "TooManyOperations");
       else failThrown(call, error);

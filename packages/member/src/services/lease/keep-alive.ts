@@ -210,6 +210,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   #refusalOf(id: bigint): ErrorKind | null {
     if (!this.#member.state.auth.isEnabled) return null;
     if (hasInvalidToken(this.#call)) return "InvalidAuthToken";
+    if (this.#member.userLimits.isBarred(this.#call)) return "PermissionDenied";
     const caller = callerOf(this.#call);
     return caller === null ? "UserEmpty" : checkLease(this.#member.state, caller, id, Access.Write);
   }

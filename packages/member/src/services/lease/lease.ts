@@ -32,7 +32,8 @@ const LEASE_OVERHEAD_BYTES = 64;
 export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [string, Method][] {
   return [
     unary("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, (call, request) => {
-      if (!member.spaceQuota.admitsWrite(call, LEASE_OVERHEAD_BYTES)) return;
+      const claims = member.userLimits.claimLease(call);
+      if (claims === null || !member.spaceQuota.admitsWrite(call, LEASE_OVERHEAD_BYTES)) return;
       const ID = request.ID === 0n ? member.ids.nextLeaseId() : request.ID;
       // The entry holds the TTL that the client will be told, because a leader may have a smaller minimum TTL.
       const TTL = member.state.lessor.effectiveTtlSeconds(request.TTL);
@@ -43,7 +44,7 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
           TTL: outcome.leaseTtlSeconds,
         });
       });
-      member.proposals.charge(call, LEASE_CHARGE_BYTES);
+      member.proposals.charge(call, LEASE_CHARGE_BYTES, claims);
     }),
     unary("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, (call, request) => {
       const keyCount = member.state.lessor.keyCount(request.ID);

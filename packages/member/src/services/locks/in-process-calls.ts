@@ -7,7 +7,7 @@
  *                       ▲                                    │ respond, send, fail
  *                       └──────── next turn ◀── LocalCall ◀──┘
  */
-import { ERRORS, type ErrorKind } from "@quorate/api";
+import { ERRORS, type ErrorKind, limitNamedIn } from "@quorate/api";
 import type { Init, MessageType } from "@quorate/api/messages";
 import { corruptionIn } from "@quorate/health";
 import { assert, type Clock, type Timers } from "@quorate/platform";
@@ -109,11 +109,12 @@ export class LocalMethods {
 
 /**
  * Fails a client's call with the error of an inner call. Like etcd's lock and election services, it keeps the message
- * but drops the status code, unless the client cancelled the call or its deadline passed. Database corruption, for
- * which etcd has no error, also keeps its code.
+ * but drops the status code, unless the client cancelled the call or its deadline passed. Database corruption and a
+ * user's limit, for which etcd has no errors, also keep their codes.
  */
 export function failOuter(outer: ServerCall, { code, message }: CallFailure): void {
   if (code === StatusCode.DataLoss && corruptionIn(message) !== undefined) return outer.fail(code, message);
+  if (limitNamedIn(message) !== undefined) return outer.fail(code, message);
   for (const kind of KEPT) if (message === ERRORS[kind].message) return outer.fail(ERRORS[kind].code, message);
   outer.fail(ERRORS.ElectionNoLeader.code, message);
 }

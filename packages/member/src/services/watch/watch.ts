@@ -137,7 +137,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     this.#backlog = backlog;
     this.#responses = responses;
     this.#fanOut = fanOut;
-    this.#stream = member.state.hub.openStream(this, holderOf(call));
+    this.#stream = member.state.hub.openStream(this);
     member.state.corruption.readers.add(this);
     call.owner = this;
   }
@@ -203,13 +203,9 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       return;
     }
     const key = watchedKeyOf(request.key);
-    const rejection = checkWatch(this.#member.state.auth, this.#call, key, request.rangeEnd);
-    if (rejection !== null) {
-      this.#reject(request, reasonOf(rejection));
-      return;
-    }
-    if (!this.#member.memory.admitsWatcher(watcherBytes(key.length + request.rangeEnd.length))) {
-      this.#reject(request, TOO_MANY_WATCHERS);
+    const refusal = this.#admit(key, request.rangeEnd);
+    if (refusal !== null) {
+      this.#reject(request, refusal);
       return;
     }
     try {
@@ -234,6 +230,19 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       else if (error instanceof DuplicateWatchIdError) this.#reject(request, watchCancelReasons.DuplicateWatchId);
       else throw error;
     }
+  }
+
+  /** Admits a new watcher of these keys and returns null, or returns the cancel reason with which it is refused. */
+  #admit(key: Uint8Array, rangeEnd: Uint8Array): string | null {
+    const { state, userLimits, memory } = this.#member;
+    const rejection = checkWatch(state.auth, this.#call, key, rangeEnd);
+    if (rejection !== null) return reasonOf(rejection);
+    if (userLimits.isBarred(this.#call)) return reasonOf("PermissionDenied");
+
+    // The caller is known only from the first message on, and has no user until authentication is enabled.
+    state.hub.setHolder(this.#stream, holderOf(this.#call));
+    const overLimit = userLimits.refuseWatch(this.#call);
+    return overLimit ?? (memory.admitsWatcher(watcherBytes(key.length + rangeEnd.length)) ? null : TOO_MANY_WATCHERS);
   }
 
   /**
