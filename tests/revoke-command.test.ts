@@ -26,11 +26,7 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
   before(async () => {
     [secure, plain] = [`https://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
     peer = `https://127.0.0.1:${await freePort()}`;
-    const own = (name: string): string => join(data, "authority", name);
     serve(voter, [
-      // A member with a loopback --address serves its clients without TLS, unless it is given its own certificate.
-      ...[`--cert-file=${own("member.pem")}`, `--key-file=${own("member.key")}`],
-      ...[`--trusted-ca-file=${own("authority.pem")}`, "--client-cert-auth"],
       `--audit-log=${join(directory, "audit.log")}`,
       ...[`--listen-client-urls=${secure},${plain}`, `--advertise-client-urls=${secure}`],
       ...[`--listen-peer-urls=${peer}`, `--initial-advertise-peer-urls=${peer}`, "--name=m1", `--data-dir=${data}`],

@@ -134,7 +134,7 @@ export async function renewFiles(
     throw new CommandError(`${foreign.path} is of another cluster than the member in ${directory}: ${instead}`);
   }
   refuseRevoked(sources, directory);
-  const endpoints = await voterEndpoints(directory, values).catch(throwAsFailure);
+  const { endpoints } = await voterEndpoints(directory, values).catch(throwAsFailure);
   const requests = sources.map(({ path, file }) => {
     const before = clientFileRequestOf(file);
     return { path: path!, name: before.name, days: days ?? before.days, endpoints, were: file.endpoints };

@@ -60,13 +60,15 @@ const ENDPOINTS_FLAG: Flag = {
     "cluster that quorate cluster up runs from this directory, or the member that kubeadm runs here.",
 };
 
+export const CLIENT_FILE_FLAG: Flag = {
+  name: "client-file",
+  type: "string",
+  placeholder: "FILE",
+  help: "Endpoints and client credentials in one file (like a kubeconfig), from quorate cluster client. Default: $QUORATE_CLIENT_FILE.",
+};
+
 export const CONNECTION_FLAGS: readonly Flag[] = [
-  {
-    name: "client-file",
-    type: "string",
-    placeholder: "FILE",
-    help: "Endpoints and client credentials in one file (like a kubeconfig), from quorate cluster client. Default: $QUORATE_CLIENT_FILE.",
-  },
+  CLIENT_FILE_FLAG,
   ENDPOINTS_FLAG,
   {
     name: "cacert",
@@ -135,7 +137,7 @@ export async function resolveConnection(
   const credentials = {
     user: ignoresUser ? undefined : userOf(values),
     tls: tlsOf(values, kubeadm),
-    ...(source === null ? {} : { tls: tlsFromClientFile(source, values, allowExpired) }),
+    ...clientFileCredentials(values, allowExpired),
   };
 
   if (addresses.length === 0) throw new UsageError("--endpoints names no endpoint");
@@ -262,9 +264,16 @@ export function credentialsAsOf(values: FlagValues, { kubeadm }: ConnectionOptio
   return { tls: tlsOf(values, kubeadm, () => wallMs), user: undefined };
 }
 
-function tlsFromClientFile(source: ClientFileSource, values: FlagValues, allowExpired: boolean): Credentials["tls"] {
+/** Returns what the client file adds to the credentials, or null if there is none. Throws {@link UsageError}. */
+export function clientFileCredentials(values: FlagValues, allowExpired = false): Omit<Credentials, "user"> | null {
+  const source = clientFileOf(values);
+  if (source === null) return null;
+
   const dialler = new TlsDialer(asUsage(() => source.tls(givenTlsOptions(values), allowExpired)));
-  return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
+  return {
+    tls: { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) },
+    fileEndpoints: source.file.endpoints,
+  };
 }
 
 function givenTlsOptions(values: FlagValues): TlsOptions {

@@ -13,6 +13,7 @@ import { CLIENT_PORT_CLOSED } from "@quorate/health";
 import type { ClientTls } from "@quorate/host/tls/client-tls";
 import { afterRunning, type Clock, type Timers, withoutUrlPasswords } from "@quorate/platform";
 import type { Metadata, RpcClient } from "@quorate/rpc";
+import { asInClientFile } from "../session/client-file-precedence.ts";
 import { CHOICE_MS, clientOfBestAddress } from "./address-choice.ts";
 
 export interface Address {
@@ -24,6 +25,8 @@ export interface Address {
 export interface Credentials {
   readonly tls: Pick<ClientTls, "connect">;
   readonly user: { readonly name: string; readonly password: string } | undefined;
+  /** The endpoints of the client file, if one is used; see {@link asInClientFile}. */
+  readonly fileEndpoints?: readonly string[];
 }
 
 /** Thrown for text that is not a valid client endpoint. */
@@ -180,7 +183,9 @@ export class Endpoint {
     this.text = addressText(address);
     this.#user = credentials.user;
     this.#timeoutMs = timeoutMs;
-    const { host, port, isTls } = address;
+    const { host, port } = address;
+    const isTls =
+      address.isTls || asInClientFile(`http://${this.text}`, credentials.fileEndpoints).startsWith("https:");
     this.#choiceMs = isIP(host) === 0 ? CHOICE_MS : 0;
     const scheme = isTls ? "https" : "http";
     const options = { authority: this.text, userAgent: "quorate cluster", scheme, clock: time, timers: time } as const;

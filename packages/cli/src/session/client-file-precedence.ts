@@ -62,3 +62,12 @@ export function withoutTlsVariables(text: string, environment: NodeJS.ProcessEnv
 function addressesOf(endpoints: string | readonly string[]): string[] {
   return readEndpoints(endpoints).map(({ host, port, path }) => path ?? `${host}:${port}`);
 }
+
+/**
+ * Returns `url` with https if the client file lists it so. A member at a loopback address advertises plaintext, where the
+ * file's holder would be nobody.
+ */
+export function asInClientFile(url: string, fileEndpoints: readonly string[] = []): string {
+  const secure = url.replace(/^http:/, "https:");
+  return fileEndpoints.includes(secure) ? secure : url;
+}

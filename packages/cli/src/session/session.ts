@@ -13,7 +13,12 @@ import type { Flag, FlagValues } from "../command/flags.ts";
 import { readFlags } from "../command/parser.ts";
 import { messageResult, Printer, type Result } from "../command/result-printer.ts";
 import type { Terminal } from "../command/terminal.ts";
-import { type ClientFileChoice, chooseClientFile, endpointConflictWarning } from "./client-file-precedence.ts";
+import {
+  asInClientFile,
+  type ClientFileChoice,
+  chooseClientFile,
+  endpointConflictWarning,
+} from "./client-file-precedence.ts";
 import { clientFileAt, clusterAt, withFlagNames } from "./connection-options.ts";
 import { SHARED_FLAGS } from "./global-flags.ts";
 import { type memberAtLoopback, SECURE_LOOPBACK } from "./loopback-port.ts";
@@ -170,7 +175,8 @@ export class Session {
 
   /** Creates a separate client of `endpoints`, which the caller must close. Call only after `connect`. */
   async connectTo(endpoints: string, timeoutMs: number = this.#commandTimeoutMs, refusedMs?: number): Promise<Cluster> {
-    return clusterAt(endpoints, await this.#valuesFor(endpoints), {
+    const urls = endpoints.split(",").map((url) => asInClientFile(url, this.#clientFile?.file.endpoints));
+    return clusterAt(urls.join(), await this.#valuesFor(endpoints), {
       flagPrefix: "",
       user: this.#user,
       timeoutMs,

@@ -12,7 +12,7 @@
  * resolve differently later.
  *
  * Only unset flags are filled in, so the rest of the configuration code is unaware of --address. With a loopback
- * address, the client port has no TLS, unless --listen-client-urls asks for it.
+ * address, the member advertises a plaintext client URL. Each plaintext port then speaks TLS too, for client files.
  */
 import { isIP } from "node:net";
 import {
@@ -129,7 +129,6 @@ export function withAddress(
   const clientUrl = url(isLocal ? "http" : "https", CLIENT_PORT);
   const listened = (port: number): string => (isName && !isLocal ? `https://0.0.0.0:${port}` : url("https", port));
   const hasOwnCertificate = settings.has("cert-file") || settings.has("auto-tls");
-  const servesClientTls = !isLocal || /https:\/\//i.test(settings.get("listen-client-urls") ?? "");
   const hasClientMtls =
     !hasOwnCertificate || values.boolean("client-cert-auth") || values.text("trusted-ca-file") !== "";
   const opensLoopback = values.boolean("open-loopback-port");
@@ -143,7 +142,7 @@ export function withAddress(
     ["initial-advertise-peer-urls", url("https", PEER_PORT)],
     ["listen-client-urls", isLocal ? clientUrl : clientUrls.join()],
     ["advertise-client-urls", clientUrl],
-    ...(servesClientTls && !hasOwnCertificate ? tls("") : []),
+    ...(hasOwnCertificate ? [] : tls("")),
     ...tls("peer-"),
     ["peer-cert-allowed-cn", MEMBER_NAME],
     // Do not check a peer's source address against its certificate: NAT may change the address, and the CA issues the
@@ -154,6 +153,7 @@ export function withAddress(
   const listenedUrls = filled.get("listen-client-urls")!;
   if (opensLoopback && !/http:\/\//i.test(listenedUrls))
     filled.set("listen-client-urls", `${listenedUrls},${OPEN_LOOPBACK_URL}`);
+  if (isLocal && !hasOwnCertificate) filled.set("listen-client-urls", withTlsToo(filled.get("listen-client-urls")!));
 
   const found = joinToken === null ? (autoBootstrap?.seeds ?? []).map((seed) => hostIn(seed.host)!) : [];
   const names = [...found.filter((each) => isIP(each) === 0), ...more];
@@ -171,6 +171,13 @@ export function withAddress(
       autoBootstrap,
     },
   };
+}
+
+/** Adds the https URL of each http URL in a comma-separated list. */
+function withTlsToo(urls: string): string {
+  const given = urls.split(",").map((url) => url.trim());
+  const added = given.map((url) => url.replace(/^http:/i, "https:")).filter((url) => !given.includes(url));
+  return [...given, ...added].join();
 }
 
 function ownHostFor(values: SettingValues, ownAddress: (towards: string) => string | null): string {

@@ -13,8 +13,13 @@ const codeFor = (peer: string): string =>
     Buffer.alloc(1),
   );
 
-test("a loopback --address requires client certificates of the built-in CA only on an https URL", () => {
-  assert.equal(configFrom("--address=127.0.0.1").tls.keyPair, null);
+test("a loopback --address advertises plaintext, and serves client files on each plaintext port too", () => {
+  const listened = (...flags: string[]): string[] =>
+    configFrom("--address=127.0.0.1", ...flags).listenClientUrls.map(({ text }) => text);
+  assert.deepEqual(configFrom("--address=127.0.0.1").advertiseClientUrls, ["http://127.0.0.1:2379"]);
+  assert.deepEqual(listened(), ["http://127.0.0.1:2379", "https://127.0.0.1:2379"]);
+  assert.deepEqual(listened("--listen-client-urls=http://127.0.0.1:1"), ["http://127.0.0.1:1", "https://127.0.0.1:1"]);
+  assert.deepEqual(listened("--auto-tls"), ["http://127.0.0.1:2379"]);
 
   const url = "https://127.0.0.1:2379";
   const local = configFrom("--name=a", "--address=127.0.0.1", `--listen-client-urls=${url}`);

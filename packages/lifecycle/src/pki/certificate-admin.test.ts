@@ -82,6 +82,24 @@ function voterWith(...issued: Issued[]) {
   };
 }
 
+test("a user's deletion revokes its name, on record or not, and never a name that no client has", async () => {
+  const voter = voterWith(APP, record("member", "a", { name: "m1" }), EDGE);
+  for (const name of ["app", "unrecorded", "m1", "edge", "quorate-member", "with space", ""])
+    await voter.admin.revokeUser(name, "alice");
+  const revoked = voter.state.registry.revocations.map(({ kind, value }) => `${kind} ${value}`);
+  assert.deepEqual(revoked.sort(), ["name app", "name edge", "name m1", "name unrecorded"]);
+  assert.equal((await voter.states()).filter((state) => state === "revoked").length, 1);
+});
+
+test("a user's deletion is refused without a majority, and on an observer", async () => {
+  const voter = voterWith(APP);
+  voter.state.hasMajority = false;
+  await assert.rejects(voter.admin.revokeUser("app", "alice"), /most voters do not respond/);
+  voter.state.role = "observer";
+  await assert.rejects(voter.admin.revokeUser("app", "alice"), /only voters can do that/);
+  assert.deepEqual(voter.state.registry.revocations, []);
+});
+
 test("a client's name revokes all its certificates with one entry, and a dry run revokes nothing", async () => {
   const voter = voterWith(APP, record("client", "3", { name: "app" }), record("client", "4", { name: "other" }));
   assert.deepEqual(await voter.targets("app"), ["name app"]);

@@ -6,6 +6,7 @@ import { type CertificateListRequest, type CertificateRevokeRequest, Credential 
 import type { CertificateListing, CertificateOperations, RevocationOutcome } from "@quorate/member";
 import { NO_BYTES } from "@quorate/platform";
 import { BadJoinToken, isJoinTokenText, joinTokenIn, tokenIdOf } from "../join/join-token.ts";
+import { CLIENT_NAME } from "./client-name.ts";
 import {
   addressOf,
   credentialOf,
@@ -17,8 +18,8 @@ import {
 import { issuedTokenOf } from "./issuance-records.ts";
 import { type Issued, Registry, type Revocation } from "./registry.ts";
 import type { RegistryService } from "./registry-service.ts";
-import { RegistryRefusal } from "./revocation.ts";
-import { type NameKind, type Resolution, resolveCredential, resolveName } from "./revocation-targets.ts";
+import { hasRoomForName, RegistryRefusal } from "./revocation.ts";
+import { type NameKind, nameTarget, type Resolution, resolveCredential, resolveName } from "./revocation-targets.ts";
 import { presentedOf, revocationOf } from "./verdict.ts";
 
 export interface CertificateAdminDeps {
@@ -85,6 +86,20 @@ export class CertificateAdmin implements CertificateOperations {
       return { ...plan, revocations: planned.map(listedRevocation), confirmations: [], hasQuorum: false };
     const { revocations, hasQuorum, holders } = await service.revoke(targets, by);
     return { ...plan, revocations: revocations.map(listedRevocation), confirmations: [...holders], hasQuorum };
+  }
+
+  /** See {@link CertificateOperations.revokeUser}. */
+  async revokeUser(name: string, by: string): Promise<void> {
+    const { service, view, reservedNames } = this.#deps;
+    if (!CLIENT_NAME.test(name) || reservedNames.includes(name)) return;
+
+    this.#requireVoter();
+    await service.refresh();
+    // Users who never had a client file can fill the list, and must remain deletable then.
+    if (!hasRoomForName(view().registry, "name", name)) return;
+
+    const { hasQuorum } = await service.revoke([nameTarget(name)], by);
+    if (!hasQuorum) throw new RegistryRefusal("most voters have not stored the revocation");
   }
 
   /** `subject` describes the certificate or join token that the request holds, if the registry lacks it. */

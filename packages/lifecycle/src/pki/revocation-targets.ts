@@ -241,7 +241,8 @@ function usedToken({ memberId }: Issued, { members }: RegistryView): RegistryRef
   );
 }
 
-function nameTarget(value: string): RevocationTarget {
+/** Returns the target that covers every certificate issued so far to a client. */
+export function nameTarget(value: string): RevocationTarget {
   return { kind: "name", value, label: `client ${value}` };
 }
 

@@ -63,16 +63,20 @@ export function planRevocation(
   };
 }
 
-function requireRoomForName(registry: Registry, kind: "name" | "address", value: string): void {
-  if (registry.revocations.length < REVOCATIONS_MAX) return;
-  if (registry.revocations.filter((each) => each.kind === kind).length < REVOCATIONS_MAX) return;
-  const isOnRecord = registry
+/** False if the list of such revocations is full, and no valid certificate with this name or address is on record. */
+export function hasRoomForName(registry: Registry, kind: "name" | "address", value: string): boolean {
+  if (registry.revocations.length < REVOCATIONS_MAX) return true;
+  if (registry.revocations.filter((each) => each.kind === kind).length < REVOCATIONS_MAX) return true;
+  return registry
     .recordsOf(kind === "name" ? "client" : "observer")
     .some(
       (each) =>
         (kind === "name" ? each.name : each.hosts?.[0]) === value && verdictOf(registry, presentedOf(each)) === null,
     );
-  if (isOnRecord) return;
+}
+
+function requireRoomForName(registry: Registry, kind: "name" | "address", value: string): void {
+  if (hasRoomForName(registry, kind, value)) return;
   throw new RegistryRefusal(
     `nothing was revoked: no valid certificate with this ${kind} is on record, and the list is full (${REVOCATIONS_MAX} revocations by ${kind}). Give the certificate's file, or repeat the command once the certificate has been used`,
   );

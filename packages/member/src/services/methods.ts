@@ -49,7 +49,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     ...clusterMethods(member, options.leaderLink),
     ...maintenanceMethods(member, health),
     ...processMethods(member, options),
-    ...authMethods(member),
+    ...authMethods(member, options.certificates),
     ...healthMethods(health),
     reportMethod(member, options.ofProcess, options.collectClusterReport),
 

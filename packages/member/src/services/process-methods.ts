@@ -50,6 +50,11 @@ export interface CertificateOperations {
   list(request: CertificateListRequest): Promise<CertificateListing>;
   /** `by` names the caller, for the list of revocations. */
   revoke(request: CertificateRevokeRequest, by: string): Promise<RevocationOutcome>;
+  /**
+   * Revokes every client certificate issued so far for a user, on record or not, and resolves when a majority of the
+   * voters have stored that. A name that no client certificate can have, such as the members', revokes nothing.
+   */
+  revokeUser(name: string, by: string): Promise<void>;
 }
 
 /** Each operation rejects with an Error whose message is for the operator. */
@@ -79,8 +84,7 @@ export function processMethods(member: MemberView, operations: ProcessOperations
       void certificates(call, CertificateListResponse, (each) => each.list(request));
     }),
     unary("/quorate.Certificates/CertificateRevoke", CertificateRevokeRequest, (call, request) => {
-      const by = `${userOf(call) ?? call.peerCommonName ?? "a client"} at ${addressOf(call).text}`;
-      void certificates(call, CertificateRevokeResponse, (each) => each.revoke(request, by));
+      void certificates(call, CertificateRevokeResponse, (each) => each.revoke(request, revokerOf(call)));
     }),
     unary("/quorate.Witness/WitnessSet", WitnessSetRequest, (call, { location }) => {
       void witness(call, WitnessResponse, (each) => each.set(location));
@@ -93,6 +97,11 @@ export function processMethods(member: MemberView, operations: ProcessOperations
       respond(call, DismissUnmergedResponse, { header: headerOf(member) });
     }),
   ];
+}
+
+/** Names the caller for the list of revocations. */
+export function revokerOf(call: ServerCall): string {
+  return `${userOf(call) ?? call.peerCommonName ?? "a client"} at ${addressOf(call).text}`;
 }
 
 /** The maximum number of one service's calls in progress. Each one asks the other voters. */

@@ -54,10 +54,12 @@ const BCRYPT_COST_DEFAULT = 10;
 function authentication(config: Config, { isAuthEnabled }: SecurityState): Checks {
   const urls = clientUrlsOf(config);
   const local = urls.filter((url) => url.path === "" && isLoopback(url) && !asksForCertificate(url, config.tls));
+  // A port that also speaks TLS admits no further client that way.
+  const isLocal = (url: ServiceUrl): boolean => local.some(({ host, port }) => host === url.host && port === url.port);
   const cost = config.bcryptCostConfigured;
   return {
     "authentication-off": {
-      applies: !isAuthEnabled && local.length < urls.length,
+      applies: !isAuthEnabled && !urls.every(isLocal),
       risk: "Authentication is off, so every client that can connect may read and change all keys, users and members.",
       remedy: ENABLE_AUTHENTICATION,
     },

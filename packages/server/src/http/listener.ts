@@ -240,7 +240,7 @@ export class Listener {
     };
     // Only a connection to a plaintext client port may stay silent without a timeout. Peers send a request immediately,
     // and TLS clients start with a handshake.
-    const mayStaySilent = tls === null && "http" in handlers;
+    const mayStaySilent = (tls === null || this.#allowsPlain) && "http" in handlers;
     if (!mayStaySilent) socket.setTimeout(this.#decideMs, onSilence);
     const onData = (chunk: Buffer): void => {
       if (received.length === 0 && mayStaySilent) socket.setTimeout(this.#decideMs, onSilence);

@@ -41,6 +41,7 @@ export function certificateOperationsOf(member: Member, admission: Admission<Bui
   return {
     list: async (request) => (await load()).list(request),
     revoke: async (request, by) => (await load()).revoke(request, by),
+    revokeUser: async (name, by) => (await load()).revokeUser(name, by),
   };
 }
 

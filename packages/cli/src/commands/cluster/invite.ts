@@ -9,8 +9,9 @@ import { CommandError, UsageError } from "../../command/errors.ts";
 import type { FlagValues } from "../../command/flags.ts";
 import { printLine, printWarning } from "../../command/lines.ts";
 import {
+  clientFileRoutes,
+  endpointAt,
   HOST_MEMBER_FLAGS,
-  hostMemberEndpoint,
   listMembersViaHostMember,
   signingDirectory,
 } from "../../connection/member-on-this-host.ts";
@@ -46,11 +47,11 @@ async function run(values: FlagValues): Promise<number> {
   const forMs = lifetimeOf(values, "for", isForObservers ? OBSERVERS_LONGEST_HOURS : LONGEST_HOURS);
   try {
     const directory = signingDirectory(values);
-    const { address, members } = await listMembersViaHostMember(directory, values);
+    const { route, members } = await listMembersViaHostMember(directory, values, clientFileRoutes(values));
     const voters = members.filter(({ isLearner }) => !isLearner);
     const peerUrls = voters.flatMap(({ peerURLs }) => peerURLs);
     const token = (isForObservers ? inviteObservers : invite)(directory, peerUrls, Date.now() + forMs);
-    const endpoint = hostMemberEndpoint(address, values);
+    const endpoint = endpointAt(route);
     // Without a report, the warning below says that settings may be missing.
     const reported = (await reportAt<ClusterReport>(endpoint, true).catch(() => null))?.members ?? [];
     endpoint.close();

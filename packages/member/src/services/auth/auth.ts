@@ -33,6 +33,7 @@ import {
   AuthUserAddResponse,
   AuthUserChangePasswordRequest,
   AuthUserChangePasswordResponse,
+  AuthUserDeleteRequest,
   AuthUserDeleteResponse,
   AuthUserGetResponse,
   AuthUserGrantRoleResponse,
@@ -52,9 +53,12 @@ import { LIST_ITEMS_PER_SLICE, respondList } from "../../responses/large-respons
 import { failWith } from "../../responses/respond.ts";
 import type { ApplyResult } from "../../state-machine/apply-result.ts";
 import { AUTH_REQUEST_TYPES, type AuthOp } from "../../state-machine/auth-applier.ts";
+import type { CertificateOperations } from "../process-methods.ts";
 import { decoyHash, isEmptyForBcrypt, truncated, truncatedForBcrypt } from "./passwords.ts";
+import { UserRevocation } from "./user-revocation.ts";
 
-export function authMethods(member: MemberView): [string, Method][] {
+/** `certificates` are those of the built-in CA, if the cluster has one. */
+export function authMethods(member: MemberView, certificates?: CertificateOperations): [string, Method][] {
   /** Creates a method that proposes its request unchanged. `applied` responds. */
   const proposing = (method: string, op: AuthOp, applied: (call: ServerCall, outcome: ApplyResult) => void) =>
     unary(pathOf(method), AUTH_REQUEST_TYPES[op], (call, request) => {
@@ -66,6 +70,7 @@ export function authMethods(member: MemberView): [string, Method][] {
   /** Like `change`, for one that takes memory. */
   const addition = (method: string, op: AuthOp, type: HeaderOnly) =>
     unary(pathOf(method), AUTH_REQUEST_TYPES[op], (call, request) => grow(member, call, op, request, type));
+  const revocation = certificates === undefined ? null : new UserRevocation(member, certificates);
   return [
     unary(pathOf("AuthEnable"), AuthEnableRequest, (call) => afterRead(member, call, () => enable(member, call))),
     change("AuthDisable", RaftOp.AuthDisable, AuthDisableResponse),
@@ -80,7 +85,11 @@ export function authMethods(member: MemberView): [string, Method][] {
     unary(pathOf("UserChangePassword"), AuthUserChangePasswordRequest, (call, request) => {
       afterRead(member, call, () => changePassword(member, call, request));
     }),
-    change("UserDelete", RaftOp.AuthUserDelete, AuthUserDeleteResponse),
+    unary(pathOf("UserDelete"), AuthUserDeleteRequest, (call, request) => {
+      const remove = (): void => operate(member, call, RaftOp.AuthUserDelete, request, AuthUserDeleteResponse);
+      if (revocation === null) remove();
+      else revocation.before(call, request.name, remove);
+    }),
     proposing("UserGet", RaftOp.AuthUserGet, (call, { names }) =>
       list(member, call, AuthUserGetResponse, "roles", names),
     ),
