@@ -6,6 +6,10 @@
  *   by age      at most once an hour, compact revisions older than the retention (revision-ages.ts)
  *   for space   when the history reaches 8/10 of its limit, measure it by age, and compact the oldest until half of the limit is left
  *
+ * A delete only turns live bytes into history, and must not cost anybody the means to undo. So beyond its limit, the
+ * history may keep the quota that the keys have vacated since their peak at a retained revision. The peak is measured
+ * with the history, so it needs no state that a restart or a change of leader could lose.
+ *
  * Writes continue meanwhile, because proposals/space-quota.ts lets the history borrow the unused quota. A rejected or
  * lost compaction is retried. A revision that is already compacted counts as a success.
  */
@@ -24,7 +28,7 @@ import { RevisionAges } from "./revision-ages.ts";
 
 export interface RetentionCompactorDeps extends Pick<MemberView, "consensus" | "longReads" | "state"> {
   readonly proposals: Pick<Proposals, "proposeOwn">;
-  readonly space: Pick<SpaceQuota, "historyLimitBytes" | "isShortOfMemory">;
+  readonly space: Pick<SpaceQuota, "historyAllowanceBytes" | "hasOwnShortage">;
 }
 
 export interface RetentionCompactorOptions extends Pick<MemberOptions, "clock" | "log" | "timers"> {
@@ -42,6 +46,8 @@ const CHECKS_PER_RETENTION = 240;
  */
 const CHECKS_PER_COMPACTION = 10;
 const SHORT_SHARE = 0.8;
+/** A history that was measured at this share is compacted, since it would have to be measured again at once. */
+const NEARLY_SHORT_SHARE = 0.79;
 const LEFT_SHARE = 0.5;
 /** The delay before retrying a compaction that is needed to free space. */
 const RETRY_MS = 1000;
@@ -55,6 +61,8 @@ export class RetentionCompactor {
   /** True while the history is being measured, or a compaction proposal is pending. */
   #isBusy = false;
   #retryAtMs = 0;
+  /** The last measured peak of the live bytes. Writes can only raise a peak, and a compaction voids it. */
+  #peak = { bytes: 0, compactRevision: 0 };
 
   constructor(deps: RetentionCompactorDeps, options: RetentionCompactorOptions) {
     this.#deps = deps;
@@ -84,9 +92,9 @@ export class RetentionCompactor {
   checkSpace(): void {
     const { state, space, consensus } = this.#deps;
     const { store } = state;
-    if (store.index.historyBytes < SHORT_SHARE * space.historyLimitBytes || this.#isBusy) return;
-    // The leader knows its followers' free disk space but not their memory, so they propose that compaction themselves.
-    if (!consensus.isLeader && !space.isShortOfMemory) return;
+    if (!this.#reaches(SHORT_SHARE) || this.#isBusy) return;
+    // The leader knows its followers' free disk space. For any other shortage, they propose the compaction themselves.
+    if (!consensus.isLeader && !space.hasOwnShortage) return;
     if (store.pendingCompactions > 0 || store.isWriting || this.#options.clock.monotonicMs() < this.#retryAtMs) return;
     this.#isBusy = true;
     const walk = new CompactionEstimator(store);
@@ -94,10 +102,24 @@ export class RetentionCompactor {
       const { historyBytes } = store.index;
       // Discard the measured history sizes if another compaction ran meanwhile, because they are stale.
       if (error !== null || store.compactRevision !== walk.compactRevision) return this.#pause();
-      const revision = walk.revisionThatFrees(historyBytes - LEFT_SHARE * space.historyLimitBytes);
-      const fields = { "history-bytes": historyBytes, "history-limit-bytes": space.historyLimitBytes };
+
+      this.#peak = { bytes: walk.peakBytes, compactRevision: walk.compactRevision };
+      if (!this.#reaches(NEARLY_SHORT_SHARE)) {
+        this.#isBusy = false;
+        return;
+      }
+
+      const revision = walk.revisionThatFrees((peak) => historyBytes - space.historyAllowanceBytes(LEFT_SHARE, peak));
+      const limitBytes = space.historyAllowanceBytes(1, this.#peak.bytes);
+      const fields = { "history-bytes": historyBytes, "history-limit-bytes": limitBytes };
       this.#compact(revision, "compacting history that nears its limit", fields);
     });
+  }
+
+  #reaches(share: number): boolean {
+    const { state, space } = this.#deps;
+    const peakBytes = this.#peak.compactRevision === state.store.compactRevision ? this.#peak.bytes : 0;
+    return state.store.index.historyBytes >= space.historyAllowanceBytes(share, peakBytes);
   }
 
   #check(): void {

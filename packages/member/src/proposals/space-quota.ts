@@ -74,8 +74,8 @@ export class SpaceQuota {
    */
   readonly #quotaBytes: number;
   readonly #historyLimitBytes: number;
-  /** The size of revision history that fits on the disk of the voter with the least free space, in bytes. */
-  #historyOnVolumesBytes: number = Number.POSITIVE_INFINITY;
+  /** The size of live data and history that fits on the disk of the voter with the least free space, in bytes. */
+  #dataOnVolumesBytes: number = Number.POSITIVE_INFINITY;
   readonly #compactsForSpace: boolean;
   /**
    * The size of the largest write that exceeded the storage limits. 0 if the database was found to be full while no
@@ -108,18 +108,28 @@ export class SpaceQuota {
   }
 
   /**
-   * The size below which automatic compaction should keep the revision history: the configured history limit, or less
-   * if a voter's disk or this member's memory cannot hold that much.
+   * Returns the size below which automatic compaction should keep the history: the fraction `share` of its limit, and
+   * the quota that the keys have vacated since they took `peakBytes`. It is at most that fraction of what a voter's disk
+   * and this member's memory can hold. Hot path.
    */
-  get historyLimitBytes(): number {
-    const inMemoryBytes =
-      Math.max(KEPT_HISTORY_BYTES, this.#deps.state.store.index.historyBytes) / this.#deps.memory.share;
-    return Math.min(this.#historyLimitBytes, this.#historyOnVolumesBytes, inMemoryBytes);
+  historyAllowanceBytes(share: number, peakBytes: number): number {
+    const { liveBytes, historyBytes } = this.#deps.state.store.index;
+    const inMemoryBytes = Math.max(KEPT_HISTORY_BYTES, historyBytes) / this.#deps.memory.share;
+    const onVolumesBytes = Math.max(KEPT_HISTORY_BYTES, this.#dataOnVolumesBytes - liveBytes);
+    const vacatedBytes = peakBytes > liveBytes ? Math.min(peakBytes - liveBytes, this.#spareQuotaBytes()) : 0;
+    return Math.min(share * this.#historyLimitBytes + vacatedBytes, share * onVolumesBytes, share * inMemoryBytes);
   }
 
-  /** True if this member is a voter whose account of memory is nearly full. */
-  get isShortOfMemory(): boolean {
-    return this.#deps.memory.share >= NEARLY_FULL && this.#isVoter();
+  /** Returns the quota that the history can take without keeping an alarm from clearing. */
+  #spareQuotaBytes(): number {
+    const share = this.#deps.state.alarms.isRaised(AlarmType.NOSPACE) ? DISARM_SHARE : 1;
+    const usableBytes = Math.min(share * this.#quotaBytes, this.#quotaBytes - (this.#missingBytes ?? 0));
+    return Math.max(0, usableBytes - this.#liveBytes());
+  }
+
+  /** True if this voter lacks room of which its leader cannot know: in its memory, or for a write that it has refused. */
+  get hasOwnShortage(): boolean {
+    return (this.#deps.memory.share >= NEARLY_FULL || this.#missingBytes !== null) && this.#isVoter();
   }
 
   get usage(): SpaceUsage {
@@ -209,12 +219,12 @@ export class SpaceQuota {
     if (!this.#compactsForSpace) return;
     const { store, backend } = this.#deps.state;
     const { storage } = backend;
-    // Work out how much history fits on disk. History is measured before compression, so scale the free disk space by
+    // Work out how much data fits on disk. It is measured before compression, so scale the free disk space by
     // the compression ratio. Also count the space of compacted records, which is about to be reclaimed.
     const roomBytes =
       this.#deps.guard.leastHeadroomBytes * Math.max(1, storage.sizeBytes() / Math.max(1, storage.diskBytes()));
     const droppedBytes = Math.max(0, backend.sizeBytes() - this.#liveBytes() - store.index.historyBytes);
-    this.#historyOnVolumesBytes = Math.max(KEPT_HISTORY_BYTES, store.index.historyBytes + droppedBytes + roomBytes);
+    this.#dataOnVolumesBytes = store.index.liveBytes + store.index.historyBytes + droppedBytes + roomBytes;
   }
 
   /**
@@ -316,7 +326,7 @@ export class SpaceQuota {
     if (memory.isFull) return false;
     const leftBytes = share * this.#quotaBytes - this.#liveBytes() - proposals.pendingBytes - costBytes;
     // With automatic compaction, the revision history may also use the unused part of the live-data quota. A large
-    // delete turns live data into history at once, and compacting that history takes time.
+    // delete turns live data into history at once, and that history is kept.
     const borrowedBytes = this.#compactsForSpace ? leftBytes : 0;
     return leftBytes > 0 && state.store.index.historyBytes < share * this.#historyLimitBytes + borrowedBytes;
   }

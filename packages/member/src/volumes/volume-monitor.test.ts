@@ -344,6 +344,28 @@ test("automatic compaction runs before the volume is full", async () => {
   assert.ok(simulated.member.state.store.index.historyBytes > 2 * MIB, "and keeps some history");
 });
 
+test("a large delete is compacted only once the volume is short of room", async () => {
+  const simulated = await alone({ autoCompaction: { mode: "recent", retentionMs: 86_400_000 } });
+  const leaveFree = (bytes: number): void => {
+    simulated.disk.capacityBytes += bytes - simulated.disk.spaceOf(WAL).freeBytes;
+    simulated.advance(2000);
+  };
+  simulated.disk.capacityBytes = 32 * MIB;
+  assert.equal(new Writer(simulated, 320).burst(simulated, 320), 0);
+  simulated.advance(2000);
+  leaveFree(6 * MIB);
+
+  simulated.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, {
+    key: Buffer.from("k"),
+    rangeEnd: Buffer.from("l"),
+  });
+  simulated.advance(2000);
+  assert.ok(simulated.member.state.store.compactRevision <= 0);
+
+  leaveFree(MIB);
+  assert.ok(simulated.member.state.store.compactRevision > 0);
+});
+
 async function withSmallFollower(): Promise<{
   cluster: SimulatedCluster;
   small: ClusterMachine;

@@ -133,7 +133,7 @@ test("the estimated compact revision frees the requested bytes, and the previous
     for (const each of [store, reference]) churn(each, seededBelow(4), 500);
     const { historyBytes } = store.store.index;
     const revision = walked(store.store, new CompactionEstimator(store.store), 7).revisionThatFrees(
-      share * historyBytes,
+      () => share * historyBytes,
     );
     const freedAt = (each: TestStore, at: number): number => {
       each.store.compact(at);
@@ -143,6 +143,23 @@ test("the estimated compact revision frees the requested bytes, and the previous
     assert.ok(freedAt(store, revision) >= share * historyBytes);
     assert.ok(freedAt(reference, revision - 1) < share * historyBytes);
   }
+});
+
+test("the peak is the greatest live size at any retained revision, with the tombstones of what was then deleted", () => {
+  const store = new TestStore();
+  const below = seededBelow(5);
+  const peakBytes = (): number => walked(store.store, new CompactionEstimator(store.store), 7).peakBytes;
+  for (let i = 0; i < 300; i++) store.put(`k${below(12)}`, "v".repeat(below(200)));
+  store.store.compact(200);
+  store.compactAll();
+
+  const sizes = Array.from({ length: store.store.revision - 199 }, (_, i) => liveBytesAt(store, "", 200 + i));
+  assert.equal(peakBytes(), Math.max(...sizes));
+
+  store.store.compact(store.store.revision);
+  store.compactAll();
+  for (let i = 0; i < 12; i++) store.delete(`k${i}`);
+  assert.equal(peakBytes(), store.store.index.historyBytes);
 });
 
 /** Returns the prefixes under which keys with these live sizes are aggregated. */

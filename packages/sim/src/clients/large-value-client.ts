@@ -11,6 +11,7 @@
 
 import { AlarmType } from "@quorate/api";
 import type { MemoryLimits } from "@quorate/member";
+import { CompactionEstimator } from "@quorate/mvcc";
 import { type Actor, Checker, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -87,8 +88,17 @@ export class LargeValueClient extends Checker<Cluster> implements Actor {
 
   #pendingCompaction(): PendingCondition | null {
     const leader = this.#compactsForSpace ? this.cluster.leader() : null;
-    const historyBytes = leader?.member.state.store.index.historyBytes ?? 0;
+    if (leader === null) return null;
+
+    const { store } = leader.member.state;
+    const { liveBytes, historyBytes } = store.index;
     if (historyBytes < SHORT_HISTORY_BYTES) return null;
+
+    // Beyond its limit, the history may keep only the quota that deleted keys have vacated.
+    const estimator = new CompactionEstimator(store);
+    while (estimator.step(1000));
+    if (liveBytes + historyBytes < Math.min(estimator.peakBytes, this.#quotaBytes) + SHORT_HISTORY_BYTES) return null;
+
     return this.pending("a leader compacts a history that nears its limit", `${historyBytes} bytes are kept`, "bounds");
   }
 
