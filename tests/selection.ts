@@ -60,6 +60,7 @@ const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {
     "restored-store",
     "plain-data",
     "recipe-errors",
+    "team-prefix",
     "closing",
   ].map((name) => `client/${name}`),
   "the process": ["launcher", "systemd-notify", "systemd-journal", "embedded-lifecycle", "test-cluster", "version"],

@@ -40,7 +40,7 @@ describe("a job in the namespace pay/", async () => {
     assert.deepEqual([isDueForExec("report"), await isDueIn(store, "report")], [true, false]);
 
     const records = (await store.getAll("")).map(({ key }) => key);
-    assert.deepEqual(records, ["__pay/report/last-run", "pay/__nightly/last-run"]);
+    assert.deepEqual(records, ["pay/__nightly/last-run", "pay/__report/last-run"]);
   });
 
   test("counts the newer of two records, as release 1.3 leaves them", async () => {

@@ -158,7 +158,7 @@ async function notHeld(error: unknown, stopped: AbortSignal, session: Session): 
     // The timeout may mean that no member was reachable, rather than that another process held the lock. Send a probe
     // request to tell the two cases apart.
     await session
-      .call(methods.range, { key: Buffer.alloc(1) }, { timeoutMs: RESPONSE_TIMEOUT_MS })
+      .call(methods.range, { key: Buffer.from(`${session.values.text("lock")}/`) }, { timeoutMs: RESPONSE_TIMEOUT_MS })
       .catch((problem: unknown) => {
         if (!(problem instanceof StoreError) || problem.code === "PERMISSION_DENIED") return;
         throw new CommandError(problem.message, { code: EXIT.badConnection, cause: problem });

@@ -84,6 +84,12 @@ export class KeySpace {
     return asBuffer(key).toString("utf8", this.#prefix.length);
   }
 
+  /** Like {@link name}, but returns a key outside the namespace in full. */
+  nameOrFullKey(key: Uint8Array): string {
+    const isInside = this.#prefix.equals(key.subarray(0, this.#prefix.length));
+    return isInside ? this.name(key) : asBuffer(key).toString("utf8");
+  }
+
   /** Returns the key without the prefix. */
   nameBytes(key: Uint8Array): Uint8Array {
     return this.#prefix.length === 0 ? key : key.subarray(this.#prefix.length);

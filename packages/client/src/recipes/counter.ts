@@ -12,7 +12,7 @@
  */
 
 import { pauseAfter } from "../compare-and-swap.ts";
-import { AccessError, ClosedError, StoreError, UnknownOutcomeError } from "../errors.ts";
+import { ClosedError, StoreError, UnknownOutcomeError } from "../errors.ts";
 import type { Key } from "../key.ts";
 import type { Codec } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
@@ -21,11 +21,12 @@ import { checkOptions } from "../keys/unknown-options.ts";
 import type { Store } from "../store.ts";
 import { compare } from "../txn/condition.ts";
 import { get, put } from "../txn/operation.ts";
+import { StatePrefixes } from "./state-prefixes.ts";
 import { pause, uniqueId, type WaitOptions, withinTimeout, withWaitLimits } from "./timeouts-and-retries.ts";
 
 /**
- * Returns an atomic counter in the key `name`, starting at 0. The number is stored as decimal text, such as "42". The
- * key "__NAME/last" identifies the last write, or "NAME/last" if the user may not write the former.
+ * Returns an atomic counter in the key `name`, starting at 0. The number is stored as decimal text, such as "42". For
+ * "pay/tickets", the key "pay/__tickets/last" identifies the last write, or "pay/tickets/last" if the user may not write the former.
  *
  * @example
  * ```ts
@@ -43,14 +44,9 @@ export class Counter {
   readonly #number: Key<number>;
   /**
    * The key that stores the ID of the last write. It is not under the prefix `NAME/`, because a key there would block a
-   * lock of the same name.
+   * lock of the same name, unless the user may write only keys under the counter's name.
    */
-  #last: Key<string>;
-  /**
-   * The fallback key for the ID of the last write. It replaces `#last` if the user may write only keys under the
-   * counter's name.
-   */
-  readonly #lastBelow: Key<string>;
+  readonly #last: StatePrefixes<Key<string>>;
   readonly #writer: string;
   #writeCount = 0;
   /**
@@ -65,8 +61,7 @@ export class Counter {
   constructor(store: Store, name: string) {
     this.#store = store;
     this.#number = store.key(name, decimal);
-    this.#last = store.key(`__${name}/last`);
-    this.#lastBelow = store.key(`${name}/last`);
+    this.#last = new StatePrefixes(store, name, (state) => state.key("last"), store.key(`${name}/last`));
     this.#writer = uniqueId(store);
   }
 
@@ -132,16 +127,14 @@ export class Counter {
       const seen = this.#seen ?? seenIn(await this.#number.get(upToDate({ timeout: this.#timeoutFor(additions) })));
       const sums = sumsFrom(seen.value, additions);
       const value = sums.findLast((sum) => sum !== null) ?? seen.value;
-      const result = await this.#tryWrite(seen, value, id).catch((error: unknown) => {
+      const write = (last: Key<string>) => this.#tryWrite(seen, value, last, id);
+      // A write whose response was lost is repeated with the same keys, in whose history it can be found.
+      const writing: ReturnType<typeof write> = isUnsure ? write(this.#last.home) : this.#last.write(write);
+      const result = await writing.catch((error: unknown) => {
         if (isUnsure) throw unsure(error);
-        if (error instanceof AccessError && this.#last !== this.#lastBelow) {
-          this.#last = this.#lastBelow;
-          return "again";
-        }
         if (!(error instanceof UnknownOutcomeError)) throw error;
         return null;
       });
-      if (result === "again") continue;
       if (result === null) {
         isUnsure = true;
         this.#seen = seen;
@@ -171,13 +164,13 @@ export class Counter {
     return given.length === 0 ? undefined : Math.max(...given) + this.#store.core.cluster.timeoutMs;
   }
 
-  #tryWrite({ revision, bytes }: Seen, value: number, id: string) {
+  #tryWrite({ revision, bytes }: Seen, value: number, last: Key<string>, id: string) {
     const isSame = revision === 0 ? [] : [compare(this.#number.name, "value", "=", bytes)];
     return this.#store
       .txn()
       .if(this.#number.unchangedSince(revision), ...isSame)
-      .then(put(this.#number, value), put(this.#last, id))
-      .else(get(this.#number), get(this.#last))
+      .then(put(this.#number, value), put(last, id))
+      .else(get(this.#number), get(last))
       .commit();
   }
 
@@ -188,7 +181,7 @@ export class Counter {
   async #wasFirstAfter(revision: number, id: string): Promise<boolean> {
     try {
       return await withinTimeout(this.#store, {}, async (signal) => {
-        for await (const event of this.#last.watch({ from: revision + 1, signal })) return event.value === id;
+        for await (const event of this.#last.home.watch({ from: revision + 1, signal })) return event.value === id;
         return false;
       });
     } catch (error) {

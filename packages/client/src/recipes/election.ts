@@ -19,6 +19,7 @@ import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { HOLD_OPTIONS, Hold, type HoldOptions, prefixOf, takeTurn } from "./lock-holder.ts";
+import { isStateKey } from "./state-prefixes.ts";
 import {
   isTransient,
   LEASE_AND_CODEC_OPTIONS,
@@ -153,13 +154,16 @@ export class Election<Value = string> {
   async #look(
     options: ReadOptions,
   ): Promise<{ readonly leader: Entry<Value> | undefined; readonly readRevision: number }> {
-    const candidates = await this.#store.getAll(this.#prefix, {
-      ...upToDate(options),
-      codec: this.#codec,
-      sortBy: "createRevision",
-      limit: 1,
-    });
-    return { leader: candidates[0], readRevision: candidates.readRevision };
+    for (let limit = 1; ; limit *= 4) {
+      const oldest = await this.#store.getAll(this.#prefix, {
+        ...upToDate(options),
+        codec: this.#codec,
+        sortBy: "createRevision",
+        limit,
+      });
+      const leader = oldest.find(({ key }) => !isStateKey(key.slice(this.#prefix.length)));
+      if (leader !== undefined || oldest.length < limit) return { leader, readRevision: oldest.readRevision };
+    }
   }
 }
 

@@ -13,6 +13,7 @@ import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { showGetters } from "../visible-fields.ts";
 import { Registration } from "./registration.ts";
+import { isStateKey } from "./state-prefixes.ts";
 import {
   LEASE_AND_CODEC_OPTIONS,
   pause,
@@ -296,7 +297,10 @@ export class Roster<Value> {
     if (this.#members?.revision !== revision) {
       const entries = [...this.#replica.keys()].map((id): [string, Entry<Value>] => [id, this.#replica.entry(id)!]);
       entries.sort(([, a], [, b]) => a.createRevision - b.createRevision);
-      this.#members = { revision, entries: new Map(entries.filter(([, entry]) => isReadable(entry))) };
+      this.#members = {
+        revision,
+        entries: new Map(entries.filter(([id, entry]) => !isStateKey(id) && isReadable(entry))),
+      };
     }
     return this.#members!.entries;
   }

@@ -115,7 +115,7 @@ test("an invalid period, or one that looks like months, is rejected", async () =
   }
 });
 
-test("callers in different namespaces share the record that the first has created", async () => {
+test("callers in different namespaces share one record, within the name's first part", async () => {
   for (const [first, second] of [
     ["", "pay/"],
     ["pay/", ""],
@@ -134,6 +134,6 @@ test("callers in different namespaces share the record that the first has create
     assert.deepEqual([await isDue(first), await isDue(second)], [true, false]);
     fake.platform.pass(60_000);
     assert.deepEqual([await isDue(second), await isDue(first)], [true, false]);
-    assert.deepEqual(fake.keys, [`${first}__${"pay/nightly".slice(first.length)}/last-run`]);
+    assert.deepEqual(fake.keys, ["pay/__nightly/last-run"]);
   }
 });

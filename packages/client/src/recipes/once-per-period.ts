@@ -6,7 +6,7 @@
  *     NAME/3c01          the lock holder, which runs the job
  *     __NAME/last-run    {"period":"2026-12-24T02:00:00.000Z","started":…,"ended":…,"by":"db-1"}
  *
- * The first run creates that record. A caller in another namespace finds it, and updates it there (state-prefixes.ts).
+ * state-prefixes.ts says where the `__` goes. A record at another place counts too, and is kept current for its writers.
  *
  * Periods are counted from the first run. Starts are never exactly one period apart, so a slightly early start counts
  * for the next period. A late start does not shift the periods. For example, the start times of a daily job:
@@ -24,7 +24,7 @@ import { checkOptions } from "../keys/unknown-options.ts";
 import type { Store } from "../store.ts";
 import { put } from "../txn/operation.ts";
 import { LOCK_OPTIONS, type Lock, type LockOptions, lock } from "./lock.ts";
-import { ifPermitted, isDenied, otherStatePrefixes } from "./state-prefixes.ts";
+import { isDenied, StatePrefixes } from "./state-prefixes.ts";
 import { withinTimeout, withRetries } from "./timeouts-and-retries.ts";
 
 /** The last completed run of a periodic job. Times are strings such as "2026-12-24T02:00:00.000Z". */
@@ -35,7 +35,7 @@ export interface LastRun {
   readonly ended: string;
   /** Identifies the program that ran the job: the `value` that it stored in the job's lock, such as its host name. */
   readonly by: string;
-  /** The key of this record; in full if a caller in another namespace has created it. Delete it to make the job due again. */
+  /** The key of this record; in full if it is outside the caller's namespace. Delete it to make the job due again. */
   readonly key: string;
 }
 
@@ -108,9 +108,8 @@ type RecordKey = Key<Omit<LastRun, "key">>;
 class RunRecord {
   readonly #store: Store;
   readonly #name: string;
-  readonly #key: RecordKey;
-  readonly #otherKeys: readonly RecordKey[];
-  /** The records that the last look has found. There are several if their creators could not see each other's. */
+  readonly #keys: StatePrefixes<RecordKey>;
+  /** The records that the last look has found. */
   #foundKeys: readonly RecordKey[] = [];
   readonly #periodMs: number;
   readonly #askedMs: number;
@@ -118,8 +117,7 @@ class RunRecord {
   constructor(store: Store, name: string, periodMs: number, askedMs: number) {
     this.#store = store;
     this.#name = name;
-    this.#key = store.key(`__${name}/last-run`, RECORD);
-    this.#otherKeys = otherStatePrefixes(store, name).map((prefix) => prefix.key("last-run", RECORD));
+    this.#keys = new StatePrefixes(store, name, (state) => state.key("last-run", RECORD));
     this.#periodMs = periodMs;
     this.#askedMs = askedMs;
   }
@@ -143,17 +141,15 @@ class RunRecord {
   }
 
   async #newestRun(options: CallOptions): Promise<LastRun | undefined> {
-    const keys = [this.#key, ...this.#otherKeys];
-    const entries = await Promise.all(
-      keys.map((key) => (key === this.#key ? key.get(options) : ifPermitted(key.get(options)))),
-    );
-    this.#foundKeys = keys.filter((_, index) => entries[index]?.value !== undefined);
-
-    const runs = keys.flatMap((key, index) => {
-      const run = entries[index]?.value;
-      return run === undefined ? [] : [{ ...run, key: key === this.#key ? key.name : String(key.stored) }];
+    const records = await this.#keys.read(async (key) => {
+      const { value } = await key.get(options);
+      return value === undefined ? [] : [{ key, run: value }];
     });
-    return runs.sort((a, b) => msOf(b.started) - msOf(a.started))[0];
+    const found = records.flat();
+    this.#foundKeys = found.map(({ key }) => key);
+
+    const [newest] = found.sort((a, b) => msOf(b.run.started) - msOf(a.run.started));
+    return newest && { ...newest.run, key: this.#store.space.nameOrFullKey(newest.key.stored) };
   }
 
   /**
@@ -172,9 +168,13 @@ class RunRecord {
 
     const text = `the lock ${JSON.stringify(this.#name)} was lost before the work was stored as done: it may be done again`;
     const lost = (cause?: unknown): LeaseLostError => new LeaseLostError(text, { code: "NOT_FOUND", cause });
-    const { succeeded } = await writeTo(this.#foundKeys.length === 0 ? [this.#key] : this.#foundKeys)
-      // A role may read beyond its namespace without writing there.
-      .catch((error: unknown) => (isDenied(error) ? writeTo([this.#key]) : Promise.reject(error)))
+    const { succeeded } = await this.#keys
+      .write((own) =>
+        // A role may read beyond its prefix without writing there.
+        writeTo([...new Set([own, ...this.#foundKeys])]).catch((error: unknown) =>
+          isDenied(error) ? writeTo([own]) : Promise.reject(error),
+        ),
+      )
       .catch((error: unknown) => {
         throw signal.aborted && !(error instanceof ClosedError) ? lost(error) : error;
       });

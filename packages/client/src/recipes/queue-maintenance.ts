@@ -180,8 +180,8 @@ export class QueueRequeuer {
   /** The names of the items that wait for another attempt. Each has one timer, however often it is listed. */
   readonly #postponed: Set<string> = new Set();
 
-  /** `isOwn` is false for the items of consumers in another namespace, which this consumer's role need not reach. */
-  constructor(deliveries: Deliveries, { isOwn }: { readonly isOwn: boolean } = { isOwn: true }) {
+  /** `isOwn` returns false for a prefix that only other consumers use, which this consumer's role need not reach. */
+  constructor(deliveries: Deliveries, isOwn: () => boolean = () => true) {
     this.#deliveries = deliveries;
     this.#taken = deliveries.taken;
     this.#closing = lifetimeOf(this.#taken);
@@ -192,12 +192,12 @@ export class QueueRequeuer {
     this.#closing.abort();
   }
 
-  async #run(isOwn: boolean): Promise<void> {
+  async #run(isOwn: () => boolean): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
       // Errors are ignored here. If the cause is a lack of permission, the consumer's call to `take` reports it.
       await this.#follow().catch((error: unknown) => {
-        if (!isOwn && isDenied(error)) this.close();
+        if (!isOwn() && isDenied(error)) this.close();
       });
       await pause(this.#taken, AGAIN_MS, signal);
     }

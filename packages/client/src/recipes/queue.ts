@@ -10,7 +10,8 @@
  *     __NAME/held/1766527200123456789~…   a marker attached to the consumer's lease
  *
  * The revision of the `taken` key is the consumer's fencing token. Only the last consumer to take an item can finish
- * it. `queue-deliveries.ts` explains the end of the name, and what happens to an item that fails.
+ * it. `queue-deliveries.ts` explains the end of the name, and what happens to an item that fails. `state-prefixes.ts` says
+ * where the `__` goes in a name with slashes.
  */
 
 import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
@@ -34,7 +35,7 @@ import {
   TAKEN,
 } from "./queue-deliveries.ts";
 import { ITEMS, QueueHeadCache, type QueueOrder, QueueRequeuer } from "./queue-maintenance.ts";
-import { ifPermitted, isDenied, otherStatePrefixes } from "./state-prefixes.ts";
+import { StatePrefixes } from "./state-prefixes.ts";
 import {
   LEASE_AND_CODEC_OPTIONS,
   leaseFor,
@@ -151,11 +152,8 @@ export class Queue<Value> {
   readonly #codec: Codec<Value>;
   readonly #order: QueueOrder;
   readonly #options: QueueOptions;
-  readonly #deliveries: Deliveries;
-  /** The deliveries to consumers whose namespace divides the queue's full name differently. */
-  readonly #otherDeliveries: readonly Deliveries[];
+  readonly #state: StatePrefixes<Deliveries>;
   readonly #items: Store;
-  readonly #taken: Store;
   readonly #closing: AbortController = new AbortController();
   #front: QueueHeadCache | null = null;
   #requeuers: readonly QueueRequeuer[] | null = null;
@@ -181,9 +179,7 @@ export class Queue<Value> {
     this.#order = order;
     this.#options = options;
     this.#items = store.namespace(`${name}/`);
-    this.#taken = store.namespace(`__${name}/`);
-    this.#deliveries = new Deliveries(this.#items, this.#taken, options);
-    this.#otherDeliveries = otherStatePrefixes(store, name).map((taken) => new Deliveries(this.#items, taken, options));
+    this.#state = new StatePrefixes(store, name, (taken) => new Deliveries(this.#items, taken, options));
   }
 
   /** Adds an item. After an UnknownOutcomeError the item may be in the queue, so adding it again may duplicate it. */
@@ -193,13 +189,10 @@ export class Queue<Value> {
     const level = this.#level(options.priority);
     for (;;) {
       const key = this.#items.key(this.#newName(level), bytes);
-      // For a priority queue, also write one key per priority level. Producers written with etcd's Go package use that
-      // key to detect concurrent additions.
-      const mark = level === null ? [] : [put(this.#taken.key(level), "")];
       const { succeeded } = await this.#store
         .txn()
         .if(absent(key))
-        .then(put(key, stored), ...mark)
+        .then(put(key, stored))
         .commit(callOptionsOf(options));
       if (succeeded) return;
     }
@@ -260,7 +253,6 @@ export class Queue<Value> {
     checkOptions("size()", options, CALL_OPTIONS);
     const limits = callOptionsOf(options);
     const queued = itemsUnder(`${this.#name}/`);
-    const counts = [count(queued), count(itemsUnder(`__${this.#name}/${TAKEN}`))] as const;
     const {
       succeeded: hasNoLeases,
       results,
@@ -268,16 +260,14 @@ export class Queue<Value> {
     } = await this.#store
       .txn()
       .if(compare(queued, "lease", "=", 0n))
-      .then(...counts)
-      .else(...counts)
+      .then(count(queued))
+      .else(count(queued))
       .commit(limits);
 
-    const takenElsewhere = await Promise.all(
-      this.#otherDeliveries.map(({ taken }) =>
-        ifPermitted(taken.count(itemsUnder(TAKEN), upToDate({ ...limits, revision }))),
-      ),
+    const takenCounts = await this.#state.read(({ taken }) =>
+      taken.count(itemsUnder(TAKEN), upToDate({ ...limits, revision })),
     );
-    const keyCount = takenElsewhere.reduce((sum: number, each) => sum + (each ?? 0), results[0] + results[1]);
+    const keyCount = takenCounts.reduce((sum, each) => sum + each, results[0]);
     if (hasNoLeases) return keyCount;
 
     let waiterCount = 0;
@@ -290,17 +280,17 @@ export class Queue<Value> {
   /** Yields the dead letters as of one revision, by priority and then by the time at which they were added. */
   async *deadLetters(options: CallOptions = {}): AsyncGenerator<DeadLetter<Value>, void, undefined> {
     checkOptions("deadLetters()", options, CALL_OPTIONS);
-    for (const { taken } of [this.#deliveries, ...this.#otherDeliveries]) {
-      try {
-        const listOptions = upToDate({ ...callOptionsOf(options), codec: bytes });
-        for await (const entry of taken.entries(itemsUnder(DEAD), listOptions)) {
-          const id = entry.key.slice(DEAD.length);
-          const letter = { id, attempts: attemptsOf(id), value: undefined as Value };
-          setValue(letter, this.#codec, entry.bytes, id);
-          yield letter;
-        }
-      } catch (error) {
-        if (taken === this.#taken || !isDenied(error)) throw error;
+    const limits = upToDate(callOptionsOf(options));
+    const places = await this.#state.read(async ({ taken }) => ({
+      taken,
+      count: await taken.count(itemsUnder(DEAD), limits),
+    }));
+    for (const { taken } of places.filter(({ count }) => count > 0)) {
+      for await (const entry of taken.entries(itemsUnder(DEAD), { ...limits, codec: bytes })) {
+        const id = entry.key.slice(DEAD.length);
+        const letter = { id, attempts: attemptsOf(id), value: undefined as Value };
+        setValue(letter, this.#codec, entry.bytes, id);
+        yield letter;
       }
     }
   }
@@ -318,7 +308,7 @@ export class Queue<Value> {
     const { succeeded } = await this.#store
       .txn()
       .if(exists(letter.key))
-      .then(remove(letter.key), this.#deliveries.enqueue(id, letter.value, 0))
+      .then(remove(letter.key), this.#state.home.enqueue(id, letter.value, 0))
       .commit(limits);
     return succeeded;
   }
@@ -332,13 +322,13 @@ export class Queue<Value> {
   }
 
   async #findDeadLetter(id: string, limits: CallOptions): Promise<{ key: Key<Uint8Array>; value: Uint8Array } | null> {
-    for (const { taken } of [this.#deliveries, ...this.#otherDeliveries]) {
-      const key = taken.key(deadLetterKey(id), bytes);
-      const reading = key.get(upToDate(limits));
-      const entry = await (taken === this.#taken ? reading : ifPermitted(reading));
-      if (entry?.value !== undefined) return { key, value: entry.value };
-    }
-    return null;
+    const name = deadLetterKey(id);
+    const letters = await this.#state.read(async ({ taken }) => {
+      const key = taken.key(name, bytes);
+      const { value } = await key.get(upToDate(limits));
+      return value === undefined ? null : { key, value };
+    });
+    return letters.find((letter) => letter !== null) ?? null;
   }
 
   /**
@@ -376,10 +366,7 @@ export class Queue<Value> {
 
   async #take(signal: AbortSignal): Promise<QueueItem<Value>> {
     signal.throwIfAborted();
-    this.#requeuers ??= [
-      new QueueRequeuer(this.#deliveries),
-      ...this.#otherDeliveries.map((deliveries) => new QueueRequeuer(deliveries, { isOwn: false })),
-    ];
+    this.#requeuers ??= this.#state.all.map((place) => new QueueRequeuer(place, () => place === this.#state.home));
     this.#front ??= new QueueHeadCache(this.#items, this.#order);
     const front = this.#front;
     for (;;) {
@@ -410,7 +397,7 @@ export class Queue<Value> {
         const preferred = mayStarveOthers ? front.firstBelow(FAILING_ATTEMPTS) : undefined;
         const entry = preferred ?? front.at(random.below(Math.min(losses + 1, SPREAD_MAX)));
         if (entry !== undefined) {
-          const item = await this.#claim(entry, lease);
+          const item = await this.#state.write((deliveries) => this.#claim(deliveries, entry, lease));
           front.drop(entry.key, entry.revision);
           if (item !== null) {
             this.#wasLastFailing = item.attempts > FAILING_ATTEMPTS;
@@ -421,8 +408,8 @@ export class Queue<Value> {
         else {
           // Idle consumers form a wait queue, and only the first consumer in it takes the next item. This avoids a
           // thundering herd.
-          position ??= await withRetries(this.#store, signal, () =>
-            joinWaitQueue(this.#store, `__${this.#name}/waiting/`, lease, undefined, { signal }),
+          position ??= await this.#state.write(({ taken }) =>
+            withRetries(this.#store, signal, () => joinWaitQueue(taken, "waiting/", lease, undefined, { signal })),
           );
           turn ??= position.turn(signal);
           turn.catch(() => {});
@@ -447,11 +434,11 @@ export class Queue<Value> {
   }
 
   /** Takes the item for this process; null if another consumer took it first. */
-  async #claim(entry: Entry<Uint8Array>, lease: Lease): Promise<QueueItem<Value> | null> {
-    const name = this.#deliveries.renamed(entry.key, attemptsOf(entry.key) + 1);
+  async #claim(deliveries: Deliveries, entry: Entry<Uint8Array>, lease: Lease): Promise<QueueItem<Value> | null> {
+    const name = deliveries.renamed(entry.key, attemptsOf(entry.key) + 1);
     const item = this.#items.key(entry.key, bytes);
-    const taken = this.#taken.key(TAKEN + name, bytes);
-    const held = this.#taken.key(HELD + name);
+    const taken = deliveries.taken.key(TAKEN + name, bytes);
+    const held = deliveries.taken.key(HELD + name);
     const claim = this.#store
       .txn()
       .if(unchangedSince(item, entry.revision))
@@ -462,7 +449,7 @@ export class Queue<Value> {
     if (!result.succeeded && result.results[0].lease !== lease.id) return null;
     const token = result.succeeded ? result.revision : result.results[0].revision;
     const consumer = { lease, claimed: this.#claimed, closing: this.#closing.signal };
-    return new QueueItem(this.#deliveries, this.#codec, consumer, { name, value: entry.bytes, token });
+    return new QueueItem(deliveries, this.#codec, consumer, { name, value: entry.bytes, token });
   }
 
   async #liveLease(signal: AbortSignal): Promise<Lease> {
@@ -487,13 +474,16 @@ export class Queue<Value> {
 
   /**
    * Returns the key name for a new item, in the format of etcd's Go queue recipe. In a FIFO queue it is the time in
-   * nanoseconds; in a priority queue, the priority and a 16-digit number. Each name from one producer sorts after the
+   * nanoseconds; in a priority queue, the priority, a 16-digit number and a suffix. Each name from one producer sorts after the
    * previous one of the same priority.
    */
   #newName(level: string | null): string {
     const { clock, random } = this.#store.core.cluster.platform;
     this.#lastMicros = Math.max(Math.floor(clock.wallMs()) * 1000 + random.below(1000), this.#lastMicros + 1);
-    return level === null ? `${this.#lastMicros}000` : `${level}/${String(this.#lastMicros).padStart(16, "0")}`;
+    if (level === null) return `${this.#lastMicros}000`;
+
+    // A producer in Go overwrites the number after the last one that it has seen. It never uses a suffix.
+    return this.#state.home.renamed(`${level}/${String(this.#lastMicros).padStart(16, "0")}`, 0);
   }
 }
 

@@ -1,13 +1,15 @@
 /**
- * A recipe NAME keeps its state under `__NAME/`, within the caller's namespace. So callers that share the keys under
- * NAME/ disagree on where that state is, if their namespaces divide the name differently:
+ * Where a recipe keeps the keys that are not its items, waiters or value: beside its name, with `__` before the last part.
  *
- *     namespace   name           shared keys     state
- *     ""          pay/nightly    pay/nightly/    __pay/nightly/
- *     pay/        nightly        pay/nightly/    pay/__nightly/
+ *     name        items and waiters    state
+ *     jobs        jobs/                __jobs/
+ *     pay/jobs    pay/jobs/            pay/__jobs/
  *
- * No one place suits both. The first is beyond a role for the namespace, and a lasting key in the second blocks the lock
- * `pay`. So each caller also looks for state where the others would put it, as far as its role allows.
+ * So a role, an export or a restore of `pay/` covers all of it. The state cannot begin with the name itself, because a
+ * consumer of etcd's Go queue takes every key that does.
+ *
+ * There may be state with the `__` further to the left: release 1.3 puts it before the whole name, and a caller whose
+ * namespace does not end in a slash divides the name differently. So each caller also looks there, as far as its role allows.
  */
 import { AccessError } from "../errors.ts";
 import { KeySpace } from "../keys/key-space.ts";
@@ -15,29 +17,77 @@ import { Store } from "../store.ts";
 
 /** Matches what precedes and follows a place within a word. Bytes beyond ASCII count as letters. */
 const WITHIN_WORD = /^[a-z\d\x80-\xff]{2}$/i;
+const LAST_PART = /[^/]*\/*$/;
+/** Matches the end of every key that a counter, a periodic job or a queue keeps as state. */
+const STATE_KEY = /(?:^|\/)__[^/]*\/+(?:last$|last-run$|taken\/|held\/|waiting\/)/;
 
-/** Returns the state's namespace for each other way to divide the full name, except within a word. */
-export function otherStatePrefixes(store: Store, name: string): Store[] {
-  const shared = Buffer.from(store.space.key(`${name}/`)).toString("latin1");
-  const ownAt = shared.length - Buffer.byteLength(`${name}/`);
-
-  const prefixes: Store[] = [];
-  for (let at = 0; at < shared.length - 1; at++) {
-    if (at === ownAt || (at > 0 && WITHIN_WORD.test(shared.slice(at - 1, at + 1)))) continue;
-
-    const prefix = Buffer.from(`${shared.slice(0, at)}__${shared.slice(at)}`, "latin1");
-    prefixes.push(new Store(store.core, new KeySpace(prefix)));
-  }
-  return prefixes;
+/** True if a key, given without the prefix of a lock, election or group, is the state of a recipe with a nested name. */
+export function isStateKey(belowPrefix: string): boolean {
+  return STATE_KEY.test(belowPrefix);
 }
 
-/** Resolves with the result of a call on another prefix, or with undefined if the caller's role does not reach there. */
-export async function ifPermitted<Result>(call: Promise<Result>): Promise<Result | undefined> {
-  try {
-    return await call;
-  } catch (error) {
-    if (isDenied(error)) return undefined;
-    throw error;
+/** The prefixes that may hold the state of one recipe, each as the `Place` that the recipe makes of its namespace. */
+export class StatePrefixes<Place> {
+  /** The recipe's own prefix comes first. */
+  readonly all: readonly Place[];
+  /** The places for new state, best first. */
+  readonly #homes: readonly Place[];
+  #home: Place;
+
+  /** `lastResort` takes the new state of a caller whose role allows no state prefix. Default: none. */
+  constructor(store: Store, name: string, place: (state: Store) => Place, lastResort?: Place) {
+    const full = Buffer.from(store.space.key(`${name}/`)).toString("latin1");
+    const placeAt = (at: number): Place => {
+      const prefix = Buffer.from(`${full.slice(0, at)}__${full.slice(at)}`, "latin1");
+      return place(new Store(store.core, new KeySpace(prefix)));
+    };
+
+    const nameAt = full.length - Buffer.byteLength(`${name}/`);
+    const lastPartAt = nameAt + full.slice(nameAt).search(LAST_PART);
+    // A role may allow only the name and the prefix that release 1.3 requires.
+    const homes = [...new Set([lastPartAt, nameAt])].map(placeAt);
+
+    const others: Place[] = [];
+    for (let at = 0; at < full.length - 1; at++) {
+      const isWithinWord = at > 0 && WITHIN_WORD.test(full.slice(at - 1, at + 1));
+      if (at !== lastPartAt && at !== nameAt && !isWithinWord) others.push(placeAt(at));
+    }
+
+    this.all = [...homes, ...others];
+    this.#homes = lastResort === undefined ? homes : [...homes, lastResort];
+    this.#home = homes[0]!;
+  }
+
+  /** Where {@link write} tries first: the place at which it was last not denied. */
+  get home(): Place {
+    return this.#home;
+  }
+
+  /** Resolves with what `read` finds at each place that the role allows. Rejects with the first denial if it allows none. */
+  async read<Result>(read: (place: Place) => Promise<Result>): Promise<Result[]> {
+    const outcomes = await Promise.allSettled(this.all.map(read));
+    const errors = outcomes.filter((outcome) => outcome.status === "rejected").map(({ reason }) => reason);
+    for (const error of errors) if (!isDenied(error)) throw error;
+    if (errors.length === outcomes.length) throw errors[0];
+
+    return outcomes.filter((outcome) => outcome.status === "fulfilled").map(({ value }) => value);
+  }
+
+  /** Writes new state at the first place that the role allows. Rejects with the first denial if it allows none. */
+  async write<Result>(write: (place: Place) => Promise<Result>): Promise<Result> {
+    const denials: unknown[] = [];
+    for (const place of new Set([this.#home, ...this.#homes])) {
+      const [outcome] = await Promise.allSettled([write(place)]);
+      if (outcome.status === "rejected" && isDenied(outcome.reason)) {
+        denials.push(outcome.reason);
+        continue;
+      }
+
+      this.#home = place;
+      if (outcome.status === "rejected") throw outcome.reason;
+      return outcome.value;
+    }
+    throw denials[0];
   }
 }
 

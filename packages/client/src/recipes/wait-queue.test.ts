@@ -35,6 +35,25 @@ test("with two concurrent holders, each release admits the next waiter", async (
   assert.equal(await turns(), "TTTTT");
 });
 
+test("the state of recipes with nested names is no waiter, and hides none", async () => {
+  for (const [width, before, after] of [
+    [1, "T..", "TT."],
+    [2, "TT.", "TTT"],
+  ] as const) {
+    const waitQueue = new FakeWaitQueue();
+    const places: QueuePosition[] = [];
+    for (const id of [1n, 2n, 3n]) {
+      for (let i = 0; i < 20; i++) waitQueue.cluster.write({ [`jobs/__urgent/taken/${id}${i}`]: "" });
+      places.push(await waitQueue.join(waitQueue.lease(id), { width }));
+    }
+
+    const turns = await waitQueue.turns(places);
+    assert.equal(await turns(), before);
+    await places[0]!.leave();
+    assert.equal(await turns(), after);
+  }
+});
+
 test("compaction and member outages only delay a waiter", async () => {
   const waitQueue = new FakeWaitQueue();
   const places = [await waitQueue.join(waitQueue.lease(1n)), await waitQueue.join(waitQueue.lease(2n))];

@@ -8,6 +8,8 @@
  *
  * Each waiter watches only its predecessor, so a deletion wakes one client. That client reads the queue again, since
  * its predecessor may have left without ever being the holder.
+ *
+ * Every key under the prefix counts as a waiter, as in Go, except the state of recipes with nested names (state-prefixes.ts).
  */
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from "@quorate/api";
 import type { Compare, Init, KeyValue, RangeRequest, TxnRequest, TxnResponse } from "@quorate/api/messages";
@@ -22,6 +24,7 @@ import { type CallOptions, limitsOf, upToDate } from "../keys/options.ts";
 import { checkOnRead, type Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import type { Condition } from "../txn/operation.ts";
+import { isStateKey } from "./state-prefixes.ts";
 import { pause, untilChanged, withRetries, withWaitLimits } from "./timeouts-and-retries.ts";
 
 export interface WaitQueueOptions extends CallOptions {
@@ -161,7 +164,7 @@ export class QueuePosition {
     if (succeeded) {
       this.revision = header!.revision;
       const before = responses[1]!.responseRange!.kvs.filter((kv) => kv.createRevision < this.revision);
-      this.#firstSnapshot = { revision: this.revision, before };
+      if (!before.some(this.#isState)) this.#firstSnapshot = { revision: this.revision, before };
     } else this.revision = responses[0]!.responseRange!.kvs[0]!.createRevision;
     this.#modRevision = this.revision;
   }
@@ -309,19 +312,27 @@ export class QueuePosition {
 
   /** Reads this waiter's key and the keys ahead of it, at one revision. */
   async #look(signal: AbortSignal | undefined): Promise<QueueSnapshot> {
-    const { header, responses } = await this.#store.core.cluster.call(
-      REPEATABLE,
-      { success: [{ requestRange: { key: this.#keyBytes } }, { requestRange: this.#keysBefore(this.revision - 1) }] },
-      { signal },
-    );
-    if (responses[0]!.responseRange!.kvs[0]?.createRevision !== this.revision) throw this.#deleted();
-    return { revision: header!.revision, before: responses[1]!.responseRange!.kvs };
+    for (let skippedCount = 0; ;) {
+      const reads = [{ key: this.#keyBytes }, this.#keysBefore(this.revision - 1, skippedCount)];
+      const request = { success: reads.map((requestRange) => ({ requestRange })) };
+      const { header, responses } = await this.#store.core.cluster.call(REPEATABLE, request, { signal });
+      if (responses[0]!.responseRange!.kvs[0]?.createRevision !== this.revision) throw this.#deleted();
+
+      const { kvs } = responses[1]!.responseRange!;
+      const before = kvs.filter((kv) => !this.#isState(kv));
+      const isComplete = kvs.length < this.#width + 2 + skippedCount;
+      if (isComplete || before.length > this.#width) return { revision: header!.revision, before };
+      skippedCount = 2 * kvs.length;
+    }
   }
+
+  readonly #isState = ({ key }: KeyValue): boolean =>
+    isStateKey(this.#store.space.name(key).slice(this.#behind.length));
 
   /**
    * Returns the request for the queue's newest keys that were created at or before `revision`; 0 means any revision.
    */
-  #keysBefore(revision: number): Init<RangeRequest> {
+  #keysBefore(revision: number, skippedCount = 0): Init<RangeRequest> {
     return {
       ...this.#store.space.range(this.#behind),
       sortOrder: SortOrder.DESCEND,
@@ -330,7 +341,7 @@ export class QueuePosition {
       keysOnly: true,
       // Read two more keys than the number of holders (`width`). One extra key shows whether this is the first waiter
       // or a later one. The other is needed because the result may include this waiter's own new key.
-      limit: this.#width + 2,
+      limit: this.#width + 2 + skippedCount,
     };
   }
 
@@ -486,12 +497,13 @@ export class BlockerMonitor {
 
   async #find(revision: number, signal: AbortSignal): Promise<Ahead | null> {
     const options = upToDate({ keysOnly: true, signal } as const);
-    const first = await this.#store.getAll(this.#prefix, {
+    const oldest = await this.#store.getAll(this.#prefix, {
       ...options,
       maxCreateRevision: revision - 1,
       sortBy: "createRevision",
       limit: KEYS_MAX,
     });
+    const first = oldest.filter(({ key }) => !isStateKey(key.slice(this.#prefix.length)));
     if (first.length === 0) return null;
     // Read the same keys again, sorted by value, to learn their leases. Since 3.7, etcd returns lease IDs in a
     // keys-only read only if the read is sorted by value.
