@@ -1,6 +1,6 @@
 /** Users with roles for prefixes, for tests of what a client may do. */
-import { PermissionType, prefixEnd } from "@quorate/api";
-import { connect } from "@quorate/client";
+import { encodeRoleSetting, type LimitName, PermissionType, prefixEnd } from "@quorate/api";
+import { connect, type Store } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 
 /** Turns authentication on, with root and a user for each list of prefixes to read and write. All have the password "secret". */
@@ -20,4 +20,10 @@ export async function addUsers(
     }
   }
   await cluster.call(methods.authEnable, {});
+}
+
+/** Gives the role of one of these users a limit. */
+export async function setLimit(root: Store, role: string, name: LimitName, max: number): Promise<void> {
+  const perm = encodeRoleSetting({ kind: "limit", name, max });
+  await root.core.cluster.call(methods.roleGrantPermission, { name: role, perm });
 }

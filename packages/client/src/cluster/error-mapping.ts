@@ -8,8 +8,8 @@ import {
   ERROR_KINDS,
   ERRORS,
   type ErrorKind,
-  LIMIT_NAMES,
   type LimitName,
+  limitNamedIn,
   UNFIT_EXPLANATION,
   UNFIT_REFUSAL,
 } from "@quorate/api";
@@ -84,8 +84,7 @@ export function isUnableToServe(error: unknown): boolean {
 
 /** Returns the limit of a role for which a member has refused a call before proposing it; undefined for other errors. */
 export function exceededLimit({ code, message }: RpcError): LimitName | undefined {
-  if (code !== StatusCode.ResourceExhausted) return undefined;
-  return LIMIT_NAMES.find((name) => message.startsWith(`etcdserver: over the ${name} limit of `));
+  return code === StatusCode.ResourceExhausted ? limitNamedIn(message) : undefined;
 }
 
 /** Returns an error's message for people. An unfit member's own text would mislead them. */
