@@ -59,6 +59,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "desired-state",
     "kubernetes",
     "status",
+    "access",
     "membership",
     "local-cluster",
     "certificates",

@@ -1,8 +1,8 @@
-/** The commands that plan changes to keys, show the plan, and apply it. */
+/** The commands that plan changes to keys or to access, show the plan, and apply it. */
 import { test } from "node:test";
 import { Sandbox, WITHOUT_TRANSCRIPTS } from "./runner.ts";
 
-for (const name of ["import.txt", "revert.txt", "undelete.txt"]) {
+for (const name of ["import.txt", "revert.txt", "undelete.txt", "access.txt"]) {
   test(name, { skip: WITHOUT_TRANSCRIPTS }, async () => {
     await using sandbox = await Sandbox.create();
     await sandbox.startMember();

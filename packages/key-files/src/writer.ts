@@ -5,7 +5,7 @@
 import { type Format, HEADER_START, KeyFileError, TRAILER } from "./key-file.ts";
 
 /** YAML allows 1,024 characters before a colon. Some parsers count bytes, of which a UTF-16 unit has up to three. */
-const IMPLICIT_KEY_LENGTH_MAX = 340;
+export const IMPLICIT_KEY_LENGTH_MAX = 340;
 /** Escapes take up to six characters for a byte. Beyond this length, base64 keeps a line within the reader's limit. */
 const QUOTED_LENGTH_MAX = 8 * 1024 * 1024;
 
@@ -81,6 +81,13 @@ function refusalOfText(format: "json" | "env", name: string | null, text: string
   if (!ENV_NAME.test(name)) return 'its name has characters other than letters, digits, "_", "." and "-"';
   if (envValue(text) === null) return "its value has characters that .env cannot quote";
   return null;
+}
+
+/** Returns a scalar that is also valid inside brackets, and that has quotes unless it is plainly one word. */
+export function yamlFlowScalar(bytes: Uint8Array): string {
+  const text = textOf(bytes);
+  if (text === null) return binary(bytes);
+  return /[\s,:?*[\]{}]/.test(text) ? doubleQuoted(text) : inlineScalar(text);
 }
 
 function yamlKey(key: Uint8Array): string {

@@ -12,6 +12,16 @@ export const CONFIRMATION_FLAGS: readonly Flag[] = [
   flag("yes", "bool", "do not ask", "false", "y"),
 ];
 
+/** `noun` is what the plan compares, such as "key". */
+export function exitCodeFlag(noun: string): Flag {
+  return flag("exit-code", "bool", `with --dry-run: exit with ${EXIT.drift} if any ${noun} differs`, "false");
+}
+
+/** Throws UsageError if --exit-code comes without --dry-run. */
+export function checkPlanFlags(values: FlagValues): void {
+  if (values.isTrue("exit-code") && !values.isTrue("dry-run")) throw new UsageError("--exit-code needs --dry-run");
+}
+
 /**
  * Resolves with true if the user confirms the plan or has given --yes, and with false for --dry-run. The question goes to
  * standard error, because a program may read standard output. Rejects with CommandError if the user declines, and with

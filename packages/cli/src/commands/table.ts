@@ -113,6 +113,13 @@ export const COMMANDS: readonly TopLevelRow[] = [
     start: startWithSession(async () => (await import("./backup/backup.ts")).backup),
   },
   {
+    name: "access",
+    summary: "keep users, roles and limits in a file; suspend a user",
+    synonyms: ["acl", "rbac", "limits"],
+    entries: unlisted("suspend", "resume"),
+    start: startWithSession(async () => (await import("./access/access.ts")).ACCESS),
+  },
+  {
     name: "ctl",
     summary: "talk to a cluster: all of etcdctl's commands",
     synonyms: ["etcdctl"],

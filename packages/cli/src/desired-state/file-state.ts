@@ -1,13 +1,11 @@
 /** Reads the input of `quorate import` as a desired state: with whole keys, sorted, and each key once. */
 
-import { type Format, KeyFileError } from "@quorate/key-files/key-file";
-import { throwIfBroken } from "@quorate/platform";
-import { printable } from "@quorate/platform/terminal-text";
-import { CommandError, EXIT, UsageError } from "../command/errors.ts";
-import { reasonOf } from "../command/go-formatting.ts";
+import type { Format } from "@quorate/key-files/key-file";
+import { type CommandError, UsageError } from "../command/errors.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
 import { type FileEntry, readKeyFile } from "../key-files/reader.ts";
 import { displayText } from "../session/output-format.ts";
+import { explainReadError, inputError } from "./input-file.ts";
 import { isOpenEnded, placeText } from "./prefix-operand.ts";
 
 export interface FileOptions {
@@ -56,11 +54,7 @@ export class FileState {
       const { exportedPrefix } = await readKeyFile(chunks, { format, name: path ?? "" }, visit);
       this.#checkPrefix(exportedPrefix);
     } catch (error) {
-      throwIfBroken(error);
-      if (error instanceof KeyFileError) throw this.#errorAt(error.line, error.message);
-
-      const cause = error as NodeJS.ErrnoException;
-      throw cause.syscall === undefined ? error : this.#errorAt(null, reasonOf(cause));
+      throw explainReadError(path, error);
     }
   }
 
@@ -136,11 +130,7 @@ export class FileState {
   }
 
   #errorAt(line: number | null, clause: string, hint?: string): CommandError {
-    const place = `${this.#options.path ?? "the input"}${line === null ? "" : `, line ${line}`}`;
-    return new CommandError(printable(`${place}: ${clause}`), {
-      code: EXIT.badInput,
-      ...(hint ? { cause: new Error(hint) } : {}),
-    });
+    return inputError(this.#options.path, line, clause, hint);
   }
 }
 

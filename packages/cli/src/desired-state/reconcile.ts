@@ -9,8 +9,8 @@ import { guardOf, Plan, PlanGuard, Tallies, type WriteOutcome } from "@quorate/c
 import { CompactedError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { printable } from "@quorate/platform/terminal-text";
-import { CONFIRMATION_FLAGS, confirmPlan } from "../command/confirmation.ts";
-import { CommandError, EXIT, UsageError } from "../command/errors.ts";
+import { CONFIRMATION_FLAGS, confirmPlan, exitCodeFlag } from "../command/confirmation.ts";
+import { CommandError, EXIT } from "../command/errors.ts";
 import type { Flag } from "../command/flags.ts";
 import { type FlagValues, flag } from "../command/flags.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
@@ -18,28 +18,22 @@ import { type HistoryReader, isTxnTooLarge, retryIfCompacted } from "../history/
 import { mayShowValues, VALUES_FLAG } from "../history/stored-values.ts";
 import { counted, displayText, type Output } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
-import { errorKindOf } from "../session/session-command.ts";
 import { ALLOW_INCOMPLETE_FLAG, failIfInDoubt, refuseIfInDoubt } from "./doubts.ts";
 import { refuseKubernetesObject, refuseKubernetesPrefix } from "./kubernetes-guard.ts";
 import { showDiff } from "./plan-diff.ts";
 import { ALL_KEYS_FLAG, isOpenEnded, placeText } from "./prefix-operand.ts";
 import { undoCommand, undoLines } from "./undo-command.ts";
-import { runWrites, type WriteRun } from "./write-run.ts";
+import { isRefusal, runWrites, type WriteRun } from "./write-run.ts";
 
 export const PLAN_FLAGS: readonly Flag[] = [
   ...CONFIRMATION_FLAGS,
   ALLOW_INCOMPLETE_FLAG,
-  flag("exit-code", "bool", `with --dry-run: exit with ${EXIT.drift} if any key differs`, "false"),
+  exitCodeFlag("key"),
   flag("list", "bool", "show the whole diff, however long", "false"),
   VALUES_FLAG,
   flag("keys-only", "bool", "show no values in the diff, even on a terminal", "false"),
   ALL_KEYS_FLAG,
 ];
-
-/** Throws CommandError if {@link PLAN_FLAGS} contradict each other. */
-export function checkPlanFlags(values: FlagValues): void {
-  if (values.isTrue("exit-code") && !values.isTrue("dry-run")) throw new UsageError("--exit-code needs --dry-run");
-}
 
 export interface Reconciliation {
   readonly session: Session;
@@ -155,7 +149,7 @@ function showPlan(task: Reconciliation, plan: Plan, isAtomic: boolean): void {
 
   const where = `${placeText(prefix)} at ${printable(values.text("endpoints"))}`;
   const nothing = counts.blocked === 0 ? "Nothing to change" : "Only keys with a lease differ";
-  if (plan.changeCount === 0) return say(output, [...lines, `${nothing} ${where}.`]);
+  if (plan.changeCount === 0) return output.sentences([...lines, `${nothing} ${where}.`]);
 
   const totals = [
     `${counts.create.toLocaleString("en-US")} to create`,
@@ -165,11 +159,12 @@ function showPlan(task: Reconciliation, plan: Plan, isAtomic: boolean): void {
   ];
   lines.push(`Plan ${where}: ${totals.join(", ")}.`);
   lines.push(isAtomic ? "It is applied in one transaction." : notAtomicText(task));
-  say(output, ["", ...lines]);
+  output.sentences(["", ...lines]);
 }
 
 function notAtomicText({ resumeHint }: Reconciliation): string {
-  return `It is too large for one transaction, so clients see it in parts, and it may stop halfway. ${resumeHint}`;
+  const clause = resumeHint.charAt(0).toLowerCase() + resumeHint.slice(1);
+  return `It is too large for one transaction, so clients see it in parts. If it is interrupted halfway, ${clause}`;
 }
 
 async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promise<void> {
@@ -186,7 +181,7 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
     showResult(guard.differences, null, output);
     throw outdatedError(REFUSED);
   }
-  if (!isAtomic) say(output, [`Writing after revision ${revision}.`]);
+  if (!isAtomic) output.sentences([`Writing after revision ${revision}.`]);
 
   const done = new Tallies<WriteOutcome>();
   const run: WriteRun = {
@@ -197,13 +192,13 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
     state: () => `applied ${done.count("applied").toLocaleString("en-US")} of ${counted(plan.changeCount, "change")}`,
   };
   const outcome = await runWrites(run, (target) => guard.write(target, isAtomic)).catch((error: unknown) => {
-    const wasDeniedAll = errorKindOf(error) === "PermissionDenied" && !done.has("applied");
-    showResult(done, wasDeniedAll ? null : undo, output);
+    const wasRefusedAll = isRefusal(error) && !done.has("applied");
+    showResult(done, wasRefusedAll ? null : undo, output);
     throw error;
   });
 
   if (outcome === "too-large") {
-    say(output, ["The members' --max-request-bytes is below the default.", notAtomicText(task)]);
+    output.sentences(["The members' --max-request-bytes is below the default.", notAtomicText(task)]);
     return apply(task, plan, false);
   }
 
@@ -234,17 +229,11 @@ function showResult(done: Tallies<WriteOutcome>, undo: string | null, output: Ou
     const failure = FAILURES[outcome];
     if (failure === undefined) continue;
 
-    say(output, [`${failure}: ${counted(count)}`, ...examples.map(({ key }) => `  ${displayText(key)}`)]);
+    output.sentences([`${failure}: ${counted(count)}`, ...examples.map(({ key }) => `  ${displayText(key)}`)]);
   }
   if (output.isJson) return output.json([{ done: done.counts, undo }]);
 
   if (done.has("already")) output.lines([`Somebody else has applied ${counted(done.count("already"), "change")}.`]);
   if (done.has("applied")) output.lines([`Applied ${counted(done.count("applied"), "change")}.`]);
   if (undo !== null) output.lines(undoLines(undo));
-}
-
-/** With `-w json`, sentences go to stderr. */
-function say(output: Output, lines: readonly string[]): void {
-  if (output.isJson) output.notice(lines.join("\n"));
-  else output.lines(lines);
 }

@@ -1,7 +1,7 @@
 /** Connects the writer with a cluster, the progress line and the process's signals. */
 
 import type { Failure, Store, Target, TxnRequest } from "@quorate/changes";
-import { NoSpaceError, StoreError, UnknownOutcomeError } from "@quorate/client";
+import { AccessError, LimitError, NoSpaceError, StoreError, UnknownOutcomeError } from "@quorate/client";
 import { type Cluster, methods, pause } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../command/errors.ts";
 import { stopSignal } from "../command/signals.ts";
@@ -32,12 +32,17 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
   const store = storeOf(cluster);
   using stop = stopSignal({ memory: output.memory });
 
+  let hasLostResponse = false;
+
   try {
     const result = await write({
       savesMemory: output.memory?.isInMemberContainer === true,
       txn(request) {
         output.progress(state);
-        return store.txn(request);
+        return store.txn(request).catch((error: unknown) => {
+          if (failureOf(error) === "lost") hasLostResponse = true;
+          throw error;
+        });
       },
       failureOf: store.failureOf,
       pause: () => pause(cluster.platform.timers, PAUSE_MS),
@@ -46,7 +51,7 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
     });
     if (!stop.aborted) return result;
   } catch (error) {
-    output.notice(`Stopped: ${state()}, and perhaps more whose responses were lost. ${resumeHint}`);
+    output.notice(stoppedText(error, { state: state(), resumeHint, hasLostResponse }));
     if (!(error instanceof NoSpaceError)) throw error;
 
     const cause = new Error(
@@ -58,6 +63,31 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
 
   output.notice(`Stopped: ${state()}. ${resumeHint}`);
   throw new CommandError("", { code: EXIT.interrupted });
+}
+
+/** How far a command has got when an error stops it. */
+interface Progress {
+  /** A clause such as "applied 3 of 9 changes". */
+  readonly state: string;
+  readonly resumeHint: string;
+  /** True if an earlier request has an unknown outcome. */
+  readonly hasLostResponse: boolean;
+}
+
+/** Says how far the writing has got. A permission or a limit is not the caller's to change, so no rerun is promised then. */
+export function stoppedText(error: unknown, { state, resumeHint, hasLostResponse }: Progress): string {
+  // etcd applies the write that fills its database, and reports an error.
+  const isInDoubt = hasLostResponse || error instanceof UnknownOutcomeError || error instanceof NoSpaceError;
+  const stopped = `Stopped: ${state}${isInDoubt ? ", and perhaps more whose responses were lost" : ""}.`;
+  if (isRefusal(error)) return `${stopped} The cluster refuses the rest.`;
+
+  const isLasting = error instanceof StoreError && failureOf(error) === null;
+  return `${stopped} ${isLasting ? "Remove the cause. " : ""}${resumeHint}`;
+}
+
+/** True if a permission or a limit has refused the request. */
+export function isRefusal(error: unknown): boolean {
+  return error instanceof AccessError || error instanceof LimitError;
 }
 
 /** Its transactions reject with StoreError. */

@@ -34,6 +34,7 @@ const SYNTAX_ERRORS: Partial<Record<ErrorCode, string>> = {
   BLOCK_AS_IMPLICIT_KEY: 'a value with ": " needs quotes, or the next line is indented too far',
   MISSING_CHAR: "a quote, colon, comma or space is missing",
   MULTILINE_IMPLICIT_KEY: 'a name lacks its ": "',
+  MULTIPLE_DOCS: "a second YAML document starts here",
   TAB_AS_INDENT: "YAML does not allow tabs as indentation",
 };
 
@@ -49,6 +50,11 @@ export class SectionParser {
   /** Returns the top-level fields of `section`, which lacks its last line end. Throws a `KeyFileError`. */
   parse(section: string, firstLine: number): Field[] {
     checkSize(section, firstLine);
+    return this.parseAnySize(section, firstLine);
+  }
+
+  /** Like {@link parse}, for a document that has to be held whole. */
+  parseAnySize(section: string, firstLine: number): Field[] {
     this.#lines = new LineCounter();
     this.#section = section;
     this.#firstLine = firstLine;

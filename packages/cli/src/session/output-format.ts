@@ -108,6 +108,12 @@ export class Output {
     this.lines(objects.map((each) => JSON.stringify(each)));
   }
 
+  /** Prints lines for people. With `-w json` they go to stderr. */
+  sentences(lines: readonly string[]): void {
+    if (this.isJson) this.notice(lines.join("\n"));
+    else this.lines(lines);
+  }
+
   notice(text: string): void {
     this.endProgress();
     this.#io.err(`${text}\n`);

@@ -26,7 +26,7 @@ export interface CtlCommand extends Omit<Command, "run" | "operandCount"> {
   run(session: Session, operands: readonly string[], dashAt: number | null): Promise<void>;
 }
 
-export interface CtlGroup extends Omit<CommandGroup, "commands"> {
+export interface CtlGroup extends Omit<CommandGroup, "commands">, Pick<CtlCommand, "carriesKeyFile"> {
   readonly commands: readonly CtlCommand[];
 }
 

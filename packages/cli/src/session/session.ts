@@ -6,6 +6,7 @@
 import type { Init, KeyValue, RangeRequest, RangeResponse, ResponseHeader } from "@quorate/api/messages";
 import type { ClientFileSource } from "@quorate/client/client-file";
 import type { CallLimits, Cluster, IssuedToken, Method, User } from "@quorate/client/cluster";
+import type { TlsOptions } from "@quorate/client/machine";
 import { HIDDEN, nullOnError, parseDurationMs } from "@quorate/platform";
 import type { Output } from "../command/command.ts";
 import { CommandError } from "../command/errors.ts";
@@ -19,7 +20,7 @@ import {
   chooseClientFile,
   endpointConflictWarning,
 } from "./client-file-precedence.ts";
-import { clientFileAt, clusterAt, withFlagNames } from "./connection-options.ts";
+import { clientFileAt, clusterAt, tlsOf, withFlagNames } from "./connection-options.ts";
 import { SHARED_FLAGS } from "./global-flags.ts";
 import { type memberAtLoopback, SECURE_LOOPBACK } from "./loopback-port.ts";
 import { programNameOf } from "./user-agent.ts";
@@ -185,6 +186,12 @@ export class Session {
       program: programNameOf(this.#words),
       savesMemory: this.io.memory?.isInMemberContainer === true,
     });
+  }
+
+  /** Returns the user and the TLS options with which the session connects. Call only after `connect`. */
+  async credentials(): Promise<{ readonly user: User | IssuedToken | null; readonly tls: TlsOptions | undefined }> {
+    const given = tlsOf(await this.#valuesFor(this.#values.text("endpoints")), "");
+    return { user: this.#user, tls: this.#clientFile?.tls(given) ?? given };
   }
 
   get #commandTimeoutMs(): number {

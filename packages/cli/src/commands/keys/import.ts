@@ -1,14 +1,15 @@
 /** `quorate import PREFIX FILE`: makes a file (file-state.ts) the desired state (reconcile.ts). */
-import { createReadStream } from "node:fs";
 import type { Plan } from "@quorate/changes";
-import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
+import { checkPlanFlags } from "../../command/confirmation.ts";
+import { CommandError, EXIT } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { bytesOf, rangeOfPrefix } from "../../command/input-parsing.ts";
 import { FileState } from "../../desired-state/file-state.ts";
 import { FORMAT_FLAG, typedFormat } from "../../desired-state/format-flag.ts";
 import { limitHeapGrowth } from "../../desired-state/heap-growth.ts";
+import { openInput } from "../../desired-state/input-file.ts";
 import { placeText, prefixAndPathOf } from "../../desired-state/prefix-operand.ts";
-import { checkPlanFlags, PLAN_FLAGS, reconcile } from "../../desired-state/reconcile.ts";
+import { PLAN_FLAGS, reconcile } from "../../desired-state/reconcile.ts";
 import { withHistoryReader } from "../../history/history-reader.ts";
 import { counted, Output } from "../../session/output-format.ts";
 import type { Session } from "../../session/session.ts";
@@ -94,13 +95,10 @@ function refuseUnrelatedInput({ counts }: Plan, prefix: Uint8Array): void {
 }
 
 async function readInput(session: Session, path: string | null, file: FileState): Promise<void> {
-  const { io } = session;
-  const isTyped = path === null && (io.stdin as NodeJS.ReadStream).isTTY === true;
-  if (isTyped) throw new UsageError(USAGE);
-
-  const output = new Output(io, false);
+  const input = openInput(session.io, path, USAGE);
+  const output = new Output(session.io, false);
   try {
-    await file.read(path === null ? io.stdin : createReadStream(path), output.counter("reading"));
+    await file.read(input, output.counter("reading"));
   } finally {
     output.endProgress();
   }

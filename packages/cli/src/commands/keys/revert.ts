@@ -1,11 +1,12 @@
 /** `quorate revert PREFIX --to …`: makes a past moment (past-state.ts) the desired state (reconcile.ts). */
 
+import { checkPlanFlags } from "../../command/confirmation.ts";
 import { CommandError, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { rangeOfPrefix } from "../../command/input-parsing.ts";
 import { stateAt } from "../../desired-state/past-state.ts";
 import { prefixOf } from "../../desired-state/prefix-operand.ts";
-import { checkPlanFlags, PLAN_FLAGS, reconcile } from "../../desired-state/reconcile.ts";
+import { PLAN_FLAGS, reconcile } from "../../desired-state/reconcile.ts";
 import { namesBackups, typedMoment } from "../../desired-state/state-request.ts";
 import { SOURCE_FLAGS } from "../../history/backup-selection.ts";
 import { withHistoryReader } from "../../history/history-reader.ts";
