@@ -63,7 +63,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   "etcd3-api": "platform api rpc client node:events",
   sim: "platform protobuf api raft wal mvcc membership member backups lifecycle health node:crypto{createHash}",
   "sim/src/run.ts": "node:fs node:util",
-  "local-cluster": "platform host node:*",
+  "local-cluster": "platform host client node:*",
   cli: "platform protobuf api membership rpc health backups kubernetes key-files changes lifecycle client local-cluster host node:*",
   // Only what runs a member imports `server`.
   "cli/src/commands/serve.ts": "server node:*",

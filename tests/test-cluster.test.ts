@@ -8,6 +8,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { AccessError, connect, LimitError } from "@quorate/client";
 import type * as testing from "../packages/library/src/testing.ts";
 import { libraryModule, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
@@ -30,6 +31,27 @@ test("a test cluster's observer serves, can be partitioned, and does not count t
   assert.equal(await cluster.leader(), member);
   await cluster.heal();
   assert.equal(await get(observer, "k"), "after");
+});
+
+test("a test cluster with an access file holds each user to it, at observers and after a restart too", async () => {
+  const access = { roles: { pay: { write: ["pay/"], limits: { storage: "1kB" } } }, users: { shop: ["pay"] } };
+  await using cluster = await TestCluster.start({ members: 1, observers: 1, access });
+  await cluster.members[0]!.restart();
+
+  for (const { clientUrl } of [...cluster.members, ...cluster.observers]) {
+    await using shop = connect(clientUrl, { ...cluster.credentials("shop"), discover: false });
+    await using root = connect(clientUrl, { ...cluster.credentials("root"), discover: false });
+    await shop.put("pay/a", "1");
+    await root.put("ads/a", "1");
+    await assert.rejects(shop.get("ads/a"), AccessError);
+    await assert.rejects(shop.put("pay/b", "x".repeat(2000)), LimitError);
+  }
+  assert.throws(() => cluster.credentials("ann"), /has no user "ann": it has shop, root/);
+});
+
+test("a test cluster refuses an access file as the command does", async () => {
+  await assert.rejects(TestCluster.start({ members: 1, access: { users: { ann: ["pay"] } } }), /defines no role pay/);
+  await assert.rejects(TestCluster.start({ access: { roles: new Map() } }), /roles must be a plain object/);
 });
 
 describe("a test cluster", () => {

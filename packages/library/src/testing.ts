@@ -10,13 +10,17 @@
  * child process.
  */
 
-import { type MemberAddress, SupervisorClient } from "@quorate/local-cluster/supervisor-client";
+import { randomUUID } from "node:crypto";
+import { resolve } from "node:path";
+import { type AccessSpec, type MemberAddress, SupervisorClient } from "@quorate/local-cluster/supervisor-client";
 import { NOT_ON_WINDOWS, outdatedNodeReason } from "@quorate/platform";
 
 const MEMBERS_DEFAULT = 3;
 const MEMBERS_MAX = 7;
 const OBSERVERS_MAX = 16;
 const START_LIMIT_MS = 60_000;
+/** Logins are fast, and observers replicate without root's password, over sockets in the cluster's private directory. */
+const ACCESS_FLAGS: readonly string[] = ["--bcrypt-cost=4", "--trust-peer-network"];
 
 /** The options of {@link TestCluster.start}. */
 export interface TestClusterOptions {
@@ -31,6 +35,18 @@ export interface TestClusterOptions {
   readonly flags?: readonly string[];
   /** The startup timeout, in milliseconds. Default: 60,000. */
   readonly startLimitMs?: number;
+  /**
+   * An access file, as for `quorate access apply`: its path, or its parsed contents, such as
+   * `{ roles: { pay: { write: ["pay/"] } }, users: { shop: ["pay"] } }`. The cluster gets these users, roles and limits,
+   * and the user root, and has authentication enabled: see {@link TestCluster.credentials}. Default: no authentication.
+   */
+  readonly access?: string | object;
+}
+
+/** What a client needs to log in. These are also options of `connect()`. */
+export interface TestCredentials {
+  readonly user: string;
+  readonly password: string;
 }
 
 /**
@@ -55,9 +71,16 @@ export class TestCluster implements AsyncDisposable {
    */
   readonly observers: readonly TestMember[];
   readonly #supervisor: SupervisorClient;
+  readonly #logins: readonly TestCredentials[];
 
-  private constructor(supervisor: SupervisorClient, started: readonly MemberAddress[], memberCount: number) {
+  private constructor(
+    supervisor: SupervisorClient,
+    started: readonly MemberAddress[],
+    memberCount: number,
+    logins: readonly TestCredentials[],
+  ) {
     this.#supervisor = supervisor;
+    this.#logins = logins;
     const all = started.map((member) => remoteMember(supervisor, member));
     this.members = all.slice(0, memberCount);
     this.observers = all.slice(memberCount);
@@ -65,7 +88,8 @@ export class TestCluster implements AsyncDisposable {
 
   /**
    * Starts a cluster on free ports of 127.0.0.1, in a temporary directory. Resolves when every member serves clients.
-   * On failure, cleans up and rejects with an Error that includes the members' last log lines.
+   * On failure, cleans up and rejects with an Error that includes the members' last log lines, or what is wrong
+   * with the access file.
    */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     rejectUnknownOptions(options);
@@ -84,14 +108,20 @@ export class TestCluster implements AsyncDisposable {
     if (!Array.isArray(flags) || flags.some((flag) => typeof flag !== "string")) {
       throw new TypeError('flags are a list of strings, such as ["--max-txn-ops=1000"]');
     }
+    const access = options.access === undefined ? null : parseAccessOption(options.access);
     if (process.platform === "win32") throw new Error(NOT_ON_WINDOWS);
     const outdated = outdatedNodeReason(process.versions.node);
     if (outdated !== null) throw new Error(outdated);
 
     const supervisor = new SupervisorClient();
     try {
-      const started = await supervisor.request("start", { memberCount, observerCount, flags, startLimitMs });
-      return new TestCluster(supervisor, started, memberCount);
+      const allFlags = access === null ? flags : [...ACCESS_FLAGS, ...flags];
+      const started = await supervisor.request("start", { memberCount, observerCount, flags: allFlags, startLimitMs });
+      if (access === null) return new TestCluster(supervisor, started, memberCount, []);
+
+      const users = await supervisor.request("setUpAccess", access);
+      const logins = users.map((user) => ({ user, password: access.password }));
+      return new TestCluster(supervisor, started, memberCount, logins);
     } catch (error) {
       await supervisor.close();
       throw error;
@@ -101,6 +131,22 @@ export class TestCluster implements AsyncDisposable {
   /** The members' client URLs, such as `["http://127.0.0.1:12001", …]`, for a client's list of hosts. */
   get endpoints(): string[] {
     return this.members.map(({ clientUrl }) => clientUrl);
+  }
+
+  /**
+   * Returns the name and password of root, or of a user of the option `access`. Throws RangeError for any other name.
+   *
+   * ```js
+   * const store = connect(cluster.endpoints, cluster.credentials("shop"));
+   * ```
+   */
+  credentials(user: string): TestCredentials {
+    const found = this.#logins.find((each) => each.user === user);
+    if (found !== undefined) return { ...found };
+
+    const names = this.#logins.map((each) => each.user).join(", ");
+    const known = names === "" ? "it was started without the option access" : `it has ${names}`;
+    throw new RangeError(`the test cluster has no user ${JSON.stringify(user)}: ${known}`);
   }
 
   /**
@@ -150,13 +196,35 @@ export class TestCluster implements AsyncDisposable {
  * them.
  */
 function rejectUnknownOptions(options: TestClusterOptions): void {
-  const known: readonly string[] = ["members", "flags", "startLimitMs", "observers"] satisfies (keyof typeof options)[];
+  const known: readonly string[] = [
+    "members",
+    "flags",
+    "startLimitMs",
+    "observers",
+    "access",
+  ] satisfies (keyof typeof options)[];
   if (typeof options !== "object" || options === null) {
     throw new TypeError("TestCluster.start takes an object with options, such as { members: 3 }");
   }
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown === undefined) return;
   throw new TypeError(`there is no option ${unknown}; a test cluster has ${known.join(", ")}`);
+}
+
+function parseAccessOption(access: NonNullable<TestClusterOptions["access"]>): AccessSpec {
+  const password = randomUUID();
+  if (typeof access === "string") return { path: resolve(access), json: null, password };
+  if (typeof access !== "object" || access === null || access instanceof URL) {
+    throw new TypeError("access is the path of an access file, or an object with roles and users");
+  }
+  return { path: null, json: JSON.stringify(access, refuseLossyValue, 2), password };
+}
+
+/** JSON would turn a Map or a Set into `{}`, and the test would run without its rules. */
+function refuseLossyValue(name: string, value: unknown): unknown {
+  const isLossy = typeof value === "object" && value !== null && !Array.isArray(value) && Symbol.iterator in value;
+  if (isLossy) throw new TypeError(`${name || "access"} must be a plain object, a list, text or a number`);
+  return value;
 }
 
 /** A member of a {@link TestCluster}, which runs in its own process. */

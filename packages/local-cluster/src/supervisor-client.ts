@@ -25,11 +25,21 @@ export interface TestClusterSpec {
   readonly startLimitMs: number;
 }
 
+/** An access file, as exactly one of an absolute path and JSON. */
+export interface AccessSpec {
+  readonly path: string | null;
+  readonly json: string | null;
+  /** The password that every user gets. */
+  readonly password: string;
+}
+
 /** What a test can request. The docstrings of `TestCluster` and `TestMember` (library/src/testing.ts) describe each. */
 export interface Operations
   extends Record<"pause" | "resume" | "kill" | "stop" | "restart", (member: string) => Promise<void>> {
   /** Resolves with the addresses of the members, then of the observers. */
   start(spec: TestClusterSpec): Promise<readonly MemberAddress[]>;
+  /** Resolves with the names of the users. */
+  setUpAccess(spec: AccessSpec): Promise<readonly string[]>;
   /** Resolves with the leader's name. */
   leader(): Promise<string>;
   log(member: string): Promise<string>;

@@ -21,6 +21,7 @@ import { MemberProcess } from "./member-process.ts";
 import { PartitionProxy } from "./partition-proxy.ts";
 import { Supervisor } from "./supervisor.ts";
 import type {
+  AccessSpec,
   MemberAddress,
   Operations,
   RequestMessage,
@@ -97,6 +98,12 @@ class TestClusterSupervisor extends Supervisor<Member> implements Operations {
     for (const name of observerNames) await launch(name, this.observers);
     if (observerCount > 0) await this.#untilServing(startLimitMs, this.observers);
     return this.all.map(({ name, clientUrl }) => ({ name, clientUrl }));
+  }
+
+  async setUpAccess(spec: AccessSpec): Promise<readonly string[]> {
+    const { setUpAccess } = await import("./test-cluster-access.ts");
+    const clientUrls = this.all.map(({ clientUrl }) => clientUrl);
+    return setUpAccess(QUORATE, clientUrls, spec);
   }
 
   async log(name: string): Promise<string> {
