@@ -72,7 +72,7 @@ function isForReaders(step: Step): boolean {
 }
 
 function addsUser(step: Step): boolean {
-  return step.kind === "command" && step.text.includes("user add");
+  return step.kind === "command" && /user add|access apply/.test(step.text);
 }
 
 /** Declares a test for each page of the part. */

@@ -11,7 +11,7 @@ const ENDS = /--(print-config|dry-run|help|version)\b/;
 
 /** Matches commands that ask for confirmation. Pages show them without `--yes`, so that a reader who pastes one is asked. */
 const ASKS =
-  /^(?!.*--(yes|dry-run))quorate (undelete|revert|space free|cluster (rescue|restore|resize|replace|remove|certificates --(renew|rotate|drop)))/;
+  /^(?!.*--(yes|dry-run))quorate (undelete|revert|access apply|space free|cluster (rescue|restore|resize|replace|remove|certificates --(renew|rotate|drop)))/;
 
 /** Third-party programs that the pages run. Moving a member back to etcd needs 3.6 or newer. */
 const FOREIGN = ["age", "curl", "dig", "etcd 3.6", "etcdctl", "etcdutl", "openssl", "pgrep", "pkill"] as const;
