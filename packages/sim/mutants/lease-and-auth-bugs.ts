@@ -371,4 +371,33 @@ const USERS: readonly KnownBug[] = [
   },
 ];
 
-export const LEASES: readonly KnownBug[] = [...EXPIRY, ...RENEWALS, ...LOCKS, ...USERS];
+const USER_LIMITS = "member/src/limits/user-limits.ts";
+
+const LIMITS: readonly KnownBug[] = [
+  {
+    id: "limit-without-pending",
+    fault: "Writes in flight do not count against a storage limit.",
+    losesData: false,
+    edits: [{ file: USER_LIMITS, find: " + allowance.pending + amount", put: " + amount" }],
+  },
+  {
+    id: "limit-misses-deletes",
+    fault: "A delete frees nothing of a role's storage.",
+    losesData: false,
+    edits: [{ file: "mvcc/src/store/write-txn.ts", find: " && rangeSizes.isEmpty && ", put: " && " }],
+  },
+  {
+    id: "limit-forgets-leases",
+    fault: "A member forgets who holds a lease when it restarts.",
+    losesData: false,
+    edits: [{ file: LESSOR, find: "if (record.user !== undefined)", put: "if (false)" }],
+  },
+  {
+    id: "limit-serves-suspended",
+    fault: "A suspended user's requests are served.",
+    losesData: false,
+    edits: [{ file: USER_LIMITS, find: "if (needsUser && ", put: "if (false && " }],
+  },
+];
+
+export const LEASES: readonly KnownBug[] = [...EXPIRY, ...RENEWALS, ...LOCKS, ...USERS, ...LIMITS];

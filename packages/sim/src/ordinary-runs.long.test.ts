@@ -22,7 +22,7 @@ const WITNESS_SECONDS = 8;
 test(`no guarantee is violated, and the cluster recovers, in ${SEEDS} runs`, async () => {
   const specs = Array.from({ length: SEEDS }, (_each, at) => runSpecOf(at + 1, SECONDS));
   const wanted = `elections siegesServed readsAnswered writesAnswered readsAtDeposedLeaders watchResponses watchersCompacted compactions
-    leasesRenewed leasesExpired locksHeld fencedOff usersDenied leasedKeysWritten joined replaced leadersMoved upgrades backupsSaved invitationsUsed
+    leasesRenewed leasesExpired locksHeld fencedOff usersDenied overLimit leasedKeysWritten joined replaced leadersMoved upgrades backupsSaved invitationsUsed
     installations snapshotsAsBbolt snapshotsAsFiles callsCut startsCut callsFailed logsTorn rewrites manifestsReplaced stampsCompared
     mendings forcedClusters callsRedirected connectionsTimedOut`;
   const happened = await expectPassing(specs, wanted);

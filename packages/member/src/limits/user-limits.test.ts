@@ -23,13 +23,17 @@ class Team {
     this.newCall = newCall;
   }
 
-  send(path: string, type, request): FakeCall {
+  send<Request extends object>(
+    path: string,
+    type: messages.MessageType<Request>,
+    request: messages.Init<Request>,
+  ): FakeCall {
     return this.simulated.send(`/${path}`, type, request, this.newCall(`/${path}`));
   }
   put(key: string, valueBytes = 1): FakeCall {
     return this.send("etcdserverpb.KV/Put", messages.PutRequest, { key: bytes(key), value: Buffer.alloc(valueBytes) });
   }
-  txn(request): FakeCall {
+  txn(request: messages.Init<messages.TxnRequest>): FakeCall {
     return this.send("etcdserverpb.KV/Txn", messages.TxnRequest, request);
   }
   get(key: string): FakeCall {

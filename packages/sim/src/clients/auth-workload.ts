@@ -1,7 +1,8 @@
 /**
  * The simulated authentication and RBAC workload. It is active in some simulation runs, whatever their mix of faults.
  * An administrator enables authentication under load, and keeps changing two non-root users and their roles. These
- * users log in, and read, write and watch the keys under `user/`. All other simulated clients call as root.
+ * users log in, and read, write and watch the keys under `user/`. In half of these runs a team meets its limits
+ * (team-client.ts). All other simulated clients call as root.
  */
 
 import { ERRORS, PermissionType } from "@quorate/api";
@@ -18,6 +19,7 @@ import { type AccessDemand, type Attempt, type Login, Permissions } from "../ora
 import { GRANTS, ROLES, rangeOf, USERS, userCallOf } from "./auth-call-generator.ts";
 import { bytesOfRange } from "./kv-request-codec.ts";
 import { type CallResult, errorOf, type Reply, type RequestOf } from "./rpc-calls.ts";
+import { TeamClient } from "./team-client.ts";
 
 const TIMEOUT_MS = 8000;
 
@@ -38,6 +40,7 @@ export class AuthWorkload extends Checker<Cluster> implements Actor {
     cluster.sim.every("admin", everyMs, (rng) => administer(cluster, permissions.latest, rng));
     // The non-root users use leases only in those simulation runs whose checkers wait for leases to expire.
     for (const name of USERS) new LimitedUser(name, cluster, permissions, isAboutUsers);
+    if (prngs.parameter("limits", [true, false])) new TeamClient(cluster, permissions, isAboutUsers);
   }
 
   pendingForService(): PendingCondition | null {

@@ -17,6 +17,7 @@ export const ORACLES = [
   "no-lease-late",
   "one-holder",
   "permissions",
+  "limits",
   "membership",
   "versions",
   "one-cluster",
