@@ -5,21 +5,14 @@
  */
 
 import { PermissionType } from "@quorate/api";
-import {
-  AuthenticateRequest,
-  AuthenticateResponse,
-  AuthRoleAddRequest,
-  AuthRoleGrantPermissionRequest,
-  AuthUserAddRequest,
-  AuthUserGrantRoleRequest,
-} from "@quorate/api/messages";
 import { closedLoop, preload, sleep } from "./load/closed-loop.ts";
 import { compare } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
 import { OpenLoop } from "./load/open-loop.ts";
-import { ALL_KEYS, type Call, KEYS, NO_FIELDS, randomKey, randomPut, rangeCall } from "./load/requests.ts";
+import { ALL_KEYS, KEYS, randomKey, randomPut, rangeCall } from "./load/requests.ts";
 import { type Measurement, median } from "./load/rows.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { addUser, authCall, authenticate, logIn, userAdd } from "./load/users.ts";
 
 /** How often auth is switched off and on. The measurements alternate because disk latency drifts within seconds. */
 const TURNS = 3;
@@ -46,9 +39,9 @@ async function measureCost({ port }: MeasuredServer, what: "put" | "range"): Pro
   const on: number[] = [];
   for (let turn = 0; turn < TURNS; turn++) {
     off.push(await perSecond(port, what, null));
-    await callOnce(port, auth("AuthEnable"));
+    await callOnce(port, authCall("AuthEnable"));
     on.push(await perSecond(port, what, await logIn(port, "bench")));
-    await callOnce(port, auth("AuthDisable"), { limitMs: LIMIT_MS, token: await logIn(port, "root") });
+    await callOnce(port, authCall("AuthDisable"), { limitMs: LIMIT_MS, token: await logIn(port, "root") });
   }
   return { value: (median(on) / median(off)) * 100, unit: "%", on: median(on), off: median(off) };
 }
@@ -62,7 +55,7 @@ async function perSecond(port: number, what: "put" | "range", token: string | nu
 async function measureLogins({ port }: MeasuredServer): Promise<Measurement> {
   await setUp(port);
   for (let i = 0; i < USERS; i++) await callOnce(port, userAdd(`u${i}`, `password${i}`));
-  await callOnce(port, auth("AuthEnable"));
+  await callOnce(port, authCall("AuthEnable"));
   const load = new OpenLoop([port], PUTS_PER_SECOND, { token: await logIn(port, "bench") });
   await sleep(2000);
   const quietMs = longestOf(load);
@@ -96,27 +89,6 @@ function longestOf(load: OpenLoop): number {
 
 /** Sets up the user "bench" with read and write permission on the benchmark's keys, for when root enables auth. */
 async function setUp(port: number): Promise<void> {
-  const perm = { permType: PermissionType.READWRITE, ...ALL_KEYS };
-  for (const name of ["root", "bench"]) {
-    await callOnce(port, userAdd(name, name));
-    await callOnce(port, auth("RoleAdd", AuthRoleAddRequest.encode({ name })));
-    await callOnce(port, auth("UserGrantRole", AuthUserGrantRoleRequest.encode({ user: name, role: name })));
-  }
-  await callOnce(port, auth("RoleGrantPermission", AuthRoleGrantPermissionRequest.encode({ name: "bench", perm })));
-}
-
-async function logIn(port: number, name: string): Promise<string> {
-  return AuthenticateResponse.decode(await callOnce(port, authenticate(name, name), { limitMs: LIMIT_MS })).token;
-}
-
-function userAdd(name: string, password: string): Call {
-  return auth("UserAdd", AuthUserAddRequest.encode({ name, password }));
-}
-
-function authenticate(name: string, password: string): Call {
-  return auth("Authenticate", AuthenticateRequest.encode({ name, password }));
-}
-
-function auth(method: string, message = NO_FIELDS): Call {
-  return { path: `/etcdserverpb.Auth/${method}`, message };
+  await addUser(port, "root", []);
+  await addUser(port, "bench", [{ permType: PermissionType.READWRITE, ...ALL_KEYS }]);
 }

@@ -17,7 +17,7 @@ export const TEAM = "team";
 export const TEAM_PREFIX = "team/";
 export const TEAM_LIMITS = { storage: 700, requests: 6, watches: 2, leases: 3 } as const;
 /** The IDs of the team's leases, which no other client grants. */
-export const TEAM_LEASES: readonly bigint[] = Array.from({ length: 12 }, (_, i) => 900n + BigInt(i));
+export const TEAM_LEASES: readonly bigint[] = Array.from({ length: 12 }, (_, i) => 2n ** 40n + BigInt(i));
 
 /** One of several puts of new keys that were sent to a member together, and its error or null. */
 export interface BurstPut {
