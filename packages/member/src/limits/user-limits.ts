@@ -2,7 +2,7 @@
  * Holds each user to the limits of its roles (decision 0024). It is asked at the same places as the account of memory and
  * the quota, just before them, so that a team reaches its own limit before the cluster's:
  *
- *     every call with one request   auth-interceptor.ts   admitsRequest      requests
+ *     every call with one request   auth-interceptor.ts   admitsRequest        requests
  *     put, txn                      kv.ts                 claimPut, claimTxn   requests, storage
  *     lease grant                   lease.ts              claimLease           requests, leases
  *     watch                         watch.ts              refuseWatch          watches
