@@ -97,6 +97,9 @@ export class TeamClient extends ClusterActor<Cluster> {
   }
 
   #grant(at: SimNode, rng: Prng): void {
+    // A member that has yet to enable authentication grants a lease to anybody, and names no user.
+    if (!at.member.state.auth.isEnabled) return;
+
     const first = rng.below(TEAM_LEASES.length);
     const requests = TEAM_LEASES.slice(first, first + 5).map((ID) => ({ ID, TTL: 5 }));
     this.#burst(at, "LeaseGrant", requests, (errors) => {
