@@ -79,7 +79,10 @@ async function measureNeighbor({ members }: MeasuredCluster, greed: Greed): Prom
     await team.line();
     const beside = await latencyOf(load);
 
-    const details = { "% of its p99 alone": Math.round((100 * beside.p99Ms) / alone.p99Ms), "puts failed": load.failed };
+    const details = {
+      "% of its p99 alone": Math.round((100 * beside.p99Ms) / alone.p99Ms),
+      "puts failed": load.failed,
+    };
     return { value: beside.p99Ms, unit: " ms", details };
   } finally {
     load.stop();

@@ -18,7 +18,8 @@ const ports = portTexts.map(Number);
 
 const GREEDS = {
   storage: () => keepInFlight(12, puts(10_000, Number.POSITIVE_INFINITY)),
-  leases: () => keepInFlight(99, () => ({ path: PATHS.leaseGrant, message: LeaseGrantRequest.encode({ TTL: 86_400 }) })),
+  leases: () =>
+    keepInFlight(99, () => ({ path: PATHS.leaseGrant, message: LeaseGrantRequest.encode({ TTL: 86_400 }) })),
   watches: watch,
   puts: () => keepInFlight(2001, puts(256, 10_000)),
 };
@@ -37,7 +38,14 @@ function puts(valueBytes: number, keyCount: number): () => Call {
 
 async function keepInFlight(count: number, next: () => Call): Promise<void> {
   const connections = ports.length;
-  const loop = await ClosedLoop.open({ port: ports, connections, inFlight: count / connections, token, toleratesFailures: true, next });
+  const loop = await ClosedLoop.open({
+    port: ports,
+    connections,
+    inFlight: count / connections,
+    token,
+    toleratesFailures: true,
+    next,
+  });
   loop.begin();
 }
 
