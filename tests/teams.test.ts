@@ -61,7 +61,7 @@ describe("teams with limits", { timeout: 120_000 }, () => {
           assert.equal(await calls.get(`${team}/work`, options), greedy);
           for await (const _event of stores.get(team)!.watch(`${team}/work`, { from: revision })) break;
         }
-        await (await stores.get(team)!.lease("10s")).close();
+        await (await stores.get(team)!.lease({ ttl: "10s" })).close();
         await new Promise((resolve) => setTimeout(resolve, 50));
       }
     };

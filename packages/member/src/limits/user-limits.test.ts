@@ -134,6 +134,18 @@ test("writes in flight count against the storage limit, in either branch of a ne
   assert.deepEqual(outcomes(ads.txn({ success: [put("ads/a")] })), ["ok"]);
 });
 
+test("a txn that also deletes may exceed the storage limit by a tenth, so that a full queue can be worked off", async () => {
+  const { ads, outcomes, count } = await shared("storage=11000");
+  count(times(10, (i) => ads.put(`ads/${i}`, 1000)));
+  const move = (from: string, to: string): FakeCall => {
+    const requestPut = { key: bytes(to), value: Buffer.alloc(1000) };
+    return ads.txn({ success: [{ requestDeleteRange: { key: bytes(from) } }, { requestPut }] });
+  };
+
+  assert.deepEqual(outcomes(ads.put("ads/new", 1000), move("ads/0", "ads/taken")), ["storage", "ok"]);
+  assert.deepEqual(outcomes(move("ads/none", "ads/a"), move("ads/none", "ads/b")), ["ok", "storage"]);
+});
+
 test("a storage limit holds for whoever writes under the role's prefixes, and nobody else can use it up", async () => {
   const { users, as, ads, pay, outcomes } = await shared("storage=1500");
   assert.deepEqual(outcomes(pay.put("ads/1", 1000), pay.put("ads/2", 9000), ads.put("ads/3", 1000)), [

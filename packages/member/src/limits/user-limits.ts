@@ -11,7 +11,7 @@
  * is pending with its proposal, so a member never admits more than the limit leaves. Other members may admit the same
  * remainder at the same time.
  *
- * Invariants:
+ * Guarantees (user-limits.test.ts):
  * - a refused request has no effect, and applying an entry never depends on a limit;
  * - administrators, and the member's own calls and proposals, are never refused;
  * - only a write that its user may make is held against a role's storage, so no team can use up another's limit.
@@ -35,6 +35,11 @@ import { UserAccount } from "./user-account.ts";
 type LimitedState = Pick<StateMachine, "auth" | "hub" | "lessor" | "store">;
 type LimitedCall = Pick<ServerCall, "isCleanup" | "state">;
 
+/**
+ * A txn that also deletes may use this share of a storage limit. Taking a job from a queue moves it to another key, and a
+ * team that has filled its limit with jobs must be able to work them off.
+ */
+const MOVING_SHARE = 1.1;
 /** The accounts of users that do not exist are dropped when there are more accounts than this. */
 const ACCOUNTS_BEFORE_PRUNING = 1024;
 
@@ -85,7 +90,7 @@ export class UserLimits {
 
     const { buffer, keyStart, keyEnd, lease } = put;
     const valueBytes = put.valueEnd - put.valueStart;
-    return this.#claimStorage(call, account, [{ buffer, keyStart, keyEnd, valueBytes, lease }]);
+    return this.#claimStorage(call, account, [{ buffer, keyStart, keyEnd, valueBytes, lease }], 1);
   }
 
   /** Like {@link claimPut}, for a txn that has puts. Those of both branches count. */
@@ -96,13 +101,18 @@ export class UserLimits {
     if (!this.#hasStorageLimits()) return NO_CLAIMS;
 
     const puts: PutSize[] = [];
+    let share = 1;
     walkOps(txn, {
       put: ({ key, value, lease }) => {
         puts.push({ buffer: key, keyStart: 0, keyEnd: key.length, valueBytes: value.length, lease });
         return true;
       },
+      deleteRange: () => {
+        share = MOVING_SHARE;
+        return true;
+      },
     });
-    return this.#claimStorage(call, account, puts);
+    return this.#claimStorage(call, account, puts, share);
   }
 
   /** Like {@link claimPut}, for the grant of a lease. */
@@ -191,7 +201,8 @@ export class UserLimits {
     return this.#storage.roles.size > 0;
   }
 
-  #claimStorage(call: ServerCall, account: UserAccount, puts: readonly PutSize[]): Claim[] | null {
+  /** The puts may fill each storage limit up to `share`. */
+  #claimStorage(call: ServerCall, account: UserAccount, puts: readonly PutSize[], share: number): Claim[] | null {
     const { auth, store } = this.#state;
     const caller = { user: account.name, revision: null };
     const growth = new Map<LimitedRole, number>();
@@ -207,7 +218,7 @@ export class UserLimits {
     const claims: Claim[] = [];
     for (const [role, amount] of growth) {
       const { allowance } = role;
-      if (this.#storage.usedBytes(role) + allowance.pending + amount > allowance.max) {
+      if (this.#storage.usedBytes(role) + allowance.pending + amount > share * allowance.max) {
         this.#refuse(call, account, allowance.refuse(this.#clock.monotonicMs()));
         return null;
       }
