@@ -29,7 +29,7 @@ import {
   until,
 } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
-import { HEALTHY, WITNESS } from "./monitoring/series.ts";
+import { HEALTHY, LIMITS, WITNESS } from "./monitoring/series.ts";
 
 const HOUR_MS = 3_600_000;
 const MONITORING = join(import.meta.dirname, "../packaging/monitoring");
@@ -214,15 +214,18 @@ describe("three members", () => {
     // witness-operations.test.ts checks the series of a cluster that has a witness.
     assert.doesNotMatch(text, /quorate_witness/);
     const served = new Set(text.match(/^\w+/gm));
+    const elsewhere = Object.keys({ ...WITNESS, ...LIMITS });
     assert.deepEqual(
-      [...named].filter((name) => !served.has(name) && !(name in WITNESS)),
+      [...named].filter((name) => !served.has(name) && !elsewhere.some((series) => series.split("{")[0] === name)),
       [],
     );
     // The rules' own tests prove nothing unless their input has the labels of a real member. Ids and bucket limits may differ.
     const shapeOf = (series: string): string => series.replaceAll(/\b(To|le)="[^"]*"/g, "$1");
     const shapes = new Set(text.match(/^\w+(\{.*\})?/gm)!.map(shapeOf));
     assert.deepEqual(
-      Object.keys(HEALTHY).filter((series) => series !== "up" && !(series in WITNESS) && !shapes.has(shapeOf(series))),
+      Object.keys(HEALTHY).filter(
+        (series) => series !== "up" && !elsewhere.includes(series) && !shapes.has(shapeOf(series)),
+      ),
       [],
     );
   });

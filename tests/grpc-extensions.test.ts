@@ -67,6 +67,7 @@ test("a client built from the .proto files can call every method of Quorate's ow
   assert.partialDeepStrictEqual(await call("quorate.Traffic", "Top", { lastMs: 60_000 }), {
     methods: [{ method: "Put", calls: "2" }],
   });
+  assert.partialDeepStrictEqual(await call("quorate.Limits", "Holdings"), { header: { revision: "3" }, holdings: [] });
   assert.partialDeepStrictEqual(await call("quorate.Backups", "BackupList"), {
     header: { revision: "3" },
     place: "",

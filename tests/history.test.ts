@@ -268,7 +268,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
 
     const reader = await run(`undelete u/ --since ${since} --yes --user reader:p`);
     assert.doesNotMatch(reader.stdout, /deploy|127.0.0.1/);
-    assert.match(reader.stderr, /only root can see.*0 of 2 keys are back.*permission denied/s);
+    assert.match(reader.stderr, /only a user who may observe.*0 of 2 keys are back.*permission denied/s);
     const said = await ok(`undelete u/ --since ${since} --by deploy --yes --list --user root:p`);
     assert.match(said, /^put-back +u\/a\n.* deploy +127.0.0.1 +delete +1 +u\/a\n.*Put back 1 key\./s);
   });

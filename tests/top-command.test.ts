@@ -73,7 +73,7 @@ test("with authentication on only root may ask, and a member that is down is nam
   }
   const refused = await quorate("top", "--user=ann:a");
   assert.deepEqual([refused.code, refused.stdout], [1, ""]);
-  assert.match(refused.stderr, /only root may see/);
+  assert.match(refused.stderr, /needs a role that may observe/);
   await members[2]!.kill("SIGTERM");
   const stdout = await until("the others answer", async () => {
     const end = await quorate("top", "--since=5m", "--limit=20", "--user=root:r", "--command-timeout=2s");

@@ -243,6 +243,21 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has {{ $value | humanizePercentage }} of its quota."
           description: quorate space
+      # A team at its own limit harms nobody else, so these two are for that team: route them by the label `holder`.
+      - alert: QuorateLimitNearlyReached
+        expr: max by (cluster, namespace, job, limit, holder) (quorate_limit_used / (quorate_limit_max > 0)) >= 0.8
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.holder }} uses {{ $value | humanizePercentage }} of its {{ $labels.limit }} limit."
+          description: quorate top
+      - alert: QuorateLimitRefusing
+        expr: sum by (cluster, namespace, job, limit, holder) (rate(quorate_limit_refusals_total[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.holder }} is being refused for its {{ $labels.limit }} limit."
+          description: quorate top
       - alert: QuorateQuotaFullSoon
         expr: max by (cluster, namespace, job) (predict_linear(quorate_live_bytes[4h], 4 * 3600) / etcd_server_quota_backend_bytes) > 1
         for: 30m

@@ -464,7 +464,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await page.click("mine/a", "link");
       await page.untilText("Text, 1 B");
       await page.click("History", "tab");
-      await page.untilText("only root sees who");
+      await page.untilText("hidden from you");
       await page.click("All keys as they were", "link");
       await page.untilText("Since then unchanged");
       await openKeys(page, "theirs/a");

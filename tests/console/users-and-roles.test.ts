@@ -54,6 +54,26 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
       await page.untilText(/Effective permissions\s+read and write\s+\/app\/…/);
     }));
 
+  it("shows limits, the permission to observe and a suspension as such", () =>
+    withPage(async (page) => {
+      await api.call("/v3/auth/role/add", { name: "team" });
+      await api.call("/v3/auth/role/add", { name: "quorate:suspended" });
+      for (const setting of ["observe", "limit:storage=500000000", "limit:leases=10", "limit:leases=9"])
+        await api.call("/v3/auth/role/grant", { name: "team", perm: { key: btoa(`quorate:${setting}`) } });
+      await api.call("/v3/auth/user/add", { name: "ads", password: "ads" });
+      for (const role of ["team", "quorate:suspended"]) await api.call("/v3/auth/user/grant", { user: "ads", role });
+
+      await page.open(`${url}/role/team`);
+      await page.untilText(/limit\s+500 MB of storage.*observe\s+the cluster's status/s);
+      await page.open(`${url}/user/ads`);
+      await page.untilText(/Suspended: .*limit\s+9 leases for each user\s+limit\s+500 MB/s);
+      await page.open(url.replace("access", "load"));
+      await page.untilText(/role team\s+storage\s+0 B\s+0 % of 500 MB/);
+
+      await api.call("/v3/auth/user/delete", { name: "ads" });
+      for (const role of ["team", "quorate:suspended"]) await api.call("/v3/auth/role/delete", { role });
+    }));
+
   it("allows more without taking anything away, up to every key", () =>
     withPage(async (page) => {
       const choose = (position: number, value: string): Promise<void> =>

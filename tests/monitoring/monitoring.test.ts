@@ -45,6 +45,8 @@ interface Case {
   readonly quiet: readonly Samples[];
   /** The alert's labels in addition to the target's, or null for a cluster-wide alert. */
   readonly labels: Labels | null;
+  /** A cluster-wide alert's labels in addition to the cluster's. */
+  readonly clusterLabels?: Labels;
   /** The alert's `$value` as its summary shows it. */
   readonly value?: string;
 }
@@ -56,6 +58,7 @@ const OBSERVER: Samples = { quorate_is_observer: 1 };
 const OBSERVER_FAILS: Samples = { ...FAILS, quorate_is_observer: "1+0x10 stale" };
 const RESTARTS: Samples = { up: `1+0x${MINUTES - 1} 0`, quorate_is_observer: `0+0x${MINUTES - 1} stale` };
 const ROOM = 'quorate_volume_room_bytes{volume="data"}';
+const limitOfPay = (figure: string): string => `quorate_limit_${figure}{holder="pay",limit="storage"}`;
 const ELECTIONS: Samples = { etcd_server_leader_changes_seen_total: rising(0, 1) };
 const roundTrips = (from: number, to: number): Samples =>
   histogram("etcd_network_peer_round_trip_time_seconds", from, to, 'To="b",');
@@ -172,6 +175,25 @@ const CASES: readonly Case[] = [
   limit("QuorateGreedyClient", "quorate_greedy_clients", [1, 0], { labels: {} }),
   limit("QuorateQuotaNearlyFull", "quorate_live_bytes", [800, 799], { labels: null, value: "80%" }),
   {
+    alert: "QuorateLimitNearlyReached",
+    fires: { [limitOfPay("used")]: 80 },
+    quiet: [
+      { [limitOfPay("used")]: 79 },
+      { [limitOfPay("max")]: 0 },
+      { [limitOfPay("used")]: `0+0x${MINUTES - 5} 99+0x4` },
+    ],
+    labels: null,
+    clusterLabels: { holder: "pay", limit: "storage" },
+    value: "80%",
+  },
+  {
+    alert: "QuorateLimitRefusing",
+    fires: { [limitOfPay("refusals_total")]: rising(0, 1) },
+    quiet: [{ [limitOfPay("refusals_total")]: `0+0x${MINUTES - 2} 90 90` }],
+    labels: null,
+    clusterLabels: { holder: "pay", limit: "storage" },
+  },
+  {
     alert: "QuorateQuotaFullSoon",
     fires: { quorate_live_bytes: rising(0, 5) },
     quiet: [{ quorate_live_bytes: rising(0, 3) }],
@@ -275,7 +297,7 @@ describe("promtool", { skip: without("promtool") }, () => {
         rules: RULES,
         tests: [{ input_series: healthy, alert_rule_test: RULES.map(({ alert }) => expectation(alert, null)) }],
       });
-      const files = CASES.map(({ alert, fires, quiet, labels, value }) => {
+      const files = CASES.map(({ alert, fires, quiet, labels, clusterLabels, value }) => {
         const rule = RULES.find((each) => each.alert === alert)!;
         // Each near miss runs as another cluster in the same Prometheus, so getting exactly one alert proves that none
         // of them fires.
@@ -287,7 +309,8 @@ describe("promtool", { skip: without("promtool") }, () => {
           return inputOf({ ...HEALTHY, ...changes }, targetOf(layout, Object.fromEntries(renamed)));
         });
         const input = [...inputOf({ ...HEALTHY, ...fires }, target), ...others.flat()];
-        const firing = expectation(alert, labels === null ? layout.cluster : scraped(labels, target), { value });
+        const expected = labels === null ? { ...layout.cluster, ...clusterLabels } : scraped(labels, target);
+        const firing = expectation(alert, expected, { value });
         const input_series = input.filter(({ series }) => rule.expr.includes(series.split("{")[0]!));
         return { rules: [rule], tests: [{ input_series, alert_rule_test: [firing] }] };
       });

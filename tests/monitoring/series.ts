@@ -33,9 +33,17 @@ export const WITNESS: Samples = {
   quorate_witness_lacks_writes: 0,
 };
 
+/** The series that exist only with limits. on-call.test.ts checks that real members serve them. */
+export const LIMITS: Samples = {
+  'quorate_limit_used{holder="pay",limit="storage"}': 10,
+  'quorate_limit_max{holder="pay",limit="storage"}': 100,
+  'quorate_limit_refusals_total{holder="pay",limit="storage"}': 5,
+};
+
 /** Time begins at 0. diagnosis.test.ts checks that real members serve these series. */
 export const HEALTHY: Samples = {
   ...WITNESS,
+  ...LIMITS,
   up: 1,
   quorate_is_observer: 0,
   etcd_server_has_leader: 1,

@@ -1,10 +1,11 @@
 /** Tests of the findings about a cluster and their severity. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { reportText } from "./clearance.ts";
 import { type Diagnosis, diagnose } from "./diagnosis.ts";
 import { withClosedClientPorts } from "./findings/quorum.ts";
 import type { Link } from "./report.ts";
-import { corruptionIn, entriesBehind, type ReportedMember, reportText, type SelfReport } from "./report.ts";
+import { corruptionIn, entriesBehind, type ReportedMember, type SelfReport } from "./report.ts";
 import { cluster, DAY_MS, diagnoseMembers, kinds, member, NOW_MS, silent, titles } from "./testing/reports.ts";
 
 test("three healthy members with one leader have no findings", () => {
@@ -269,8 +270,8 @@ test("a member that runs without fsync is a note", () => {
 
 test("forRoot fields are omitted from reports for other users, at any depth", () => {
   const report = cluster([member(1, { later: [{ count: 1, forRoot: { user: "alice" } }] } as Partial<SelfReport>)]);
-  assert.match(reportText(report, true), /alice/);
-  assert.match(reportText(report, false), /"later":\[\{"count":1\}\]/);
+  assert.match(reportText(report, "root"), /alice/);
+  assert.match(reportText(report, "none"), /"later":\[\{"count":1\}\]/);
 });
 
 test("a silent machine gets the command for its loss, after the advice to check that it is lost", () => {

@@ -35,6 +35,7 @@ import {
 } from "./findings/quorum.ts";
 import { lagFindings } from "./findings/replication-lag.ts";
 import { resourceFindings } from "./findings/resource-limits.ts";
+import { roleLimitFindings } from "./findings/role-limits.ts";
 import { slowDiskFindings } from "./findings/slow-disks.ts";
 import { withDisplaced, withSplits } from "./findings/split-brain.ts";
 import { unmergedWritesFindings } from "./findings/unmerged-writes.ts";
@@ -112,6 +113,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...diskSpaceFindings(report),
     ...resourceFindings(members),
     ...heavyHitterFindings(members),
+    ...roleLimitFindings(report),
     ...certificateFindings(members, nowMs),
     ...registryFindings(report),
     ...caRotationFindings(members),

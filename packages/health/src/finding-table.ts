@@ -85,7 +85,7 @@ export const FINDINGS = {
   "unmerged-writes": [["degraded"], 'Keep that directory, and run "quorate cluster merge" on its machine.'],
   /** A member cannot read its CA key, or its records of unmerged writes or of backups. */
   "file-unreadable": [["degraded"], "Repair the file, or let the member's user read it; no restart is needed."],
-  /** Live keys take 80 % of the quota. */
+  /** Live keys, leases and users take 80 % of the quota. */
   "database-nearly-full": [["degraded", "note"], "Delete keys, or raise --quota-backend-bytes."],
   /** History takes 80 % of its limit, and is not compacted automatically. */
   "history-nearly-full": [
@@ -143,6 +143,14 @@ export const FINDINGS = {
   ],
   /** A [heavy-hitter client](overload.md#heavy-hitters-noisy-clients) overloads a member. */
   "greedy-client": [["note"], "Stop that program, or make it ask for less."],
+
+  // Limits of roles
+  /** A user or role uses 80 % of a limit. */
+  "limit-near": [["note"], "Have its programs use less, or raise the limit."],
+  /** A user or role was refused for a limit within the last minute. */
+  "limit-reached": [["note"], "Have its programs use less, or raise the limit."],
+  /** Limits or suspensions are set, but authentication is off, or a member or observer is etcd or older than 2.0.0. */
+  "limits-unenforced": [["note"], "Turn authentication on, or upgrade that member."],
 
   // Certificates and audit log
   /** A certificate or its CA is not yet valid, has expired, or expires within 30 days. */

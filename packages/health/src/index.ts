@@ -1,4 +1,5 @@
 export * from "./backup-reports.ts";
+export { adviseFor, type Clearance, clearanceIn, reportText } from "./clearance.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export type { FindingKind } from "./finding-table.ts";
 export { backupsText } from "./findings/backups.ts";
@@ -14,6 +15,7 @@ export {
   isLocalCommand,
   medianOf,
   memberWord,
+  namedReportsOf,
   sentencesOf,
 } from "./findings/finding.ts";
 export { ownCauseText } from "./findings/gray-failures.ts";
@@ -27,6 +29,20 @@ export { canRejoin, clusterAt, OTHER_HISTORY_THERE, splitText, withDisplaced } f
 export { witnessFindings } from "./findings/witness.ts";
 export { zoneOf } from "./findings/zones.ts";
 export type { DelayCause, FitnessReport, FitnessVerdict, LinkFault } from "./fitness-report.ts";
+export {
+  amountText,
+  type ClusterHolding,
+  combineHoldings,
+  type Holding,
+  holderText,
+  holdingsIn,
+  holdingsText,
+  type LimitsReport,
+  notableHoldings,
+  shareOfLimit,
+  shareText,
+  standingOf,
+} from "./holdings.ts";
 export { type SecurityCheck, securityChecksOf } from "./insecure-settings.ts";
 export { checkLimitSupport, type LimitSupport, type ServerRelease } from "./limit-support.ts";
 export * from "./membership-plan.ts";
@@ -54,7 +70,6 @@ export {
   type RequestTimeoutsReport,
   type RescuePoint,
   type RescueRevisions,
-  reportText,
   type SelfReport,
   type UnmergedWrites,
   type UnreadableFile,

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { reportText } from "./clearance.ts";
 import { securityChecksOf } from "./insecure-settings.ts";
-import { type ClusterReport, type ReportedMember, reportText, type SelfReport } from "./report.ts";
+import type { ClusterReport, ReportedMember, SelfReport } from "./report.ts";
 
 const SETTING = { id: "pprof", risk: "A risk.", remedy: "A remedy." };
 
@@ -37,7 +38,7 @@ test("etcd, a member that reports no settings and one that does not respond are 
 });
 
 test("a caller other than root cannot tell a member with insecure settings from one without", () => {
-  const text = reportText(REPORT, false);
+  const text = reportText(REPORT, "none");
   assert.doesNotMatch(text, /pprof|risk/);
   const notRoot = "only a user with the role root may read the list";
   assert.deepEqual(outcomesOf(JSON.parse(text)).slice(0, 2), [notRoot, notRoot]);

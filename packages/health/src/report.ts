@@ -6,6 +6,7 @@
 
 import type { BackupSettings, BackupsReport } from "./backup-reports.ts";
 import type { FitnessReport } from "./fitness-report.ts";
+import type { LimitsReport } from "./holdings.ts";
 import type { CallingObserver, ObserversReport, UpstreamReport } from "./observer-reports.ts";
 import type { CaReport, RegistryProblem, SecurityReport } from "./security-reports.ts";
 import type { SharedSettings } from "./shell-quoting.ts";
@@ -23,6 +24,8 @@ export interface ClusterReport {
   readonly askedObservers?: readonly SelfReport[];
   /** True if all information about the members came through an observer, which may itself be partitioned. */
   readonly isSeenByObserver?: boolean;
+  /** See {@link SelfReport.clearance}. */
+  readonly clearance?: "none" | "observe";
 }
 
 export interface ReportedMember {
@@ -63,7 +66,7 @@ export interface ReportedMember {
 /**
  * A member's own health report. Members exchange it as JSON, also across releases, so every new field must be optional.
  * Sensitive data (key names, and clients' user names and addresses) must be nested under a property named `forRoot`,
- * which only the root user receives: see {@link reportText}.
+ * which only root and those who may observe receive: see `reportText` in clearance.ts.
  */
 export interface SelfReport {
   readonly id: string;
@@ -133,6 +136,10 @@ export interface SelfReport {
   /** The time since the member was opened. Absent for etcd. */
   readonly uptimeMs?: number;
   readonly greedyClients?: readonly HeavyHitter[];
+  /** Absent for etcd and 1.3.0. */
+  readonly limits?: LimitsReport;
+  /** What the client that has asked for this report may do (clearance.ts). Absent if that is everything. */
+  readonly clearance?: "none" | "observe";
   /**
    * The peer URLs that the member advertises. Absent if none were configured.
    */
@@ -308,7 +315,7 @@ export interface UnmergedWrites extends RescuePoint {
   readonly leftAtMs?: number;
   /**
    * Set after a split brain (`cause` is "split"), in which a member ran a cluster of its own: the directory to which
-   * the member moved that cluster's data before it rejoined this cluster. Shown only to the root user. Absent if the
+   * the member moved that cluster's data before it rejoined this cluster. Absent if the
    * member crashed during the move.
    */
   readonly forRoot?: { readonly directory: string };
@@ -349,14 +356,6 @@ export interface RescueRevisions {
    * common. The version counts changes to users and roles: see `authVersionOf` in packages/lifecycle.
    */
   readonly sharedAuthVersion: number;
-}
-
-/**
- * Serializes a member's or cluster's health report as JSON. Properties named `forRoot` hold data that only the root
- * user may see. They are omitted, at any depth, unless `isForRoot` is true.
- */
-export function reportText(report: SelfReport | ClusterReport, isForRoot: boolean): string {
-  return JSON.stringify(report, (name, value) => (name === "forRoot" && !isForRoot ? undefined : value));
 }
 
 /** The state of a member's audit log. */
@@ -454,10 +453,12 @@ export interface Certificate {
 export interface HeavyHitter {
   /**
    * Which of the client's rates is above the threshold for a heavy hitter: bytes read, bytes written, keys scanned, or
-   * calls.
+   * calls. With "queue" it keeps many writes in flight, behind which all others wait; `perSecond` counts those writes.
    */
-  readonly excess: "reads" | "writes" | "scans" | "calls";
+  readonly excess: "reads" | "writes" | "scans" | "calls" | "queue";
   readonly perSecond: number;
+  /** For "queue": the average number of writes in flight. */
+  readonly inFlight?: number;
   /**
    * The client, and the method and key prefix that account for most of its load. All values are printable text; "" if
    * unknown.

@@ -29,6 +29,8 @@ export interface SpaceUsage {
 }
 
 export interface SpaceReport extends SpaceUsage {
+  /** The leases, and an estimate of the part of `liveBytes` that they take. Absent for 1.3.0. */
+  readonly leases?: { readonly count: number; readonly bytes: number };
   /**
    * The key prefix that uses the most space for live keys, and the prefix that uses the most space for history. Absent
    * while the database is not nearly full, or if no prefix dominates.

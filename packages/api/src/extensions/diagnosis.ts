@@ -19,8 +19,8 @@ export interface ReportResponse extends WithHeader {
    */
   readonly json: string;
   /**
-   * True if the report is unredacted, because the caller is root or auth is disabled. Otherwise keys, users and
-   * addresses are omitted.
+   * True if the report is unredacted, because the caller is root or auth is disabled. Otherwise insecure settings are
+   * omitted, and so are keys, users and addresses unless the caller may observe.
    */
   readonly isWhole: boolean;
 }

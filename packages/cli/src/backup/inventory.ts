@@ -42,7 +42,7 @@ const BACKUP_LIST = ownMethod("Backups/BackupList", BackupListRequest, BackupLis
 
 const ERROR_EXPLANATIONS: Readonly<Record<string, string>> = {
   UNIMPLEMENTED: "it is etcd",
-  PERMISSION_DENIED: "only a user with the role root may list them",
+  PERMISSION_DENIED: "listing them needs a role that may observe the cluster",
 };
 
 /** Lists a backup destination directly. `text` is an absolute path or an s3:// URL. Rejects with CommandError. */

@@ -2,11 +2,12 @@
 
 import { CommandError, UsageError } from "../command/errors.ts";
 import { flag } from "../command/flags.ts";
+import { NEEDS_OBSERVE } from "../session/holdings-table.ts";
 import type { Session } from "../session/session.ts";
 import type { CtlCommand } from "../session/session-command.ts";
 import { pastTimeOf } from "../time/time-arguments.ts";
 import { TrafficCollector, type TrafficReports } from "../top/traffic-collector.ts";
-import { FIGURES, FRAME_LINES, jsonOf, TABLE_COUNT, textOf, type View } from "../top/traffic-tables.ts";
+import { FIGURES, jsonOf, rowsThatFit, textOf, type View } from "../top/traffic-tables.ts";
 
 const DESCRIPTION = `Shows which clients, methods and prefixes keep the members busy, the heaviest first.
 
@@ -18,7 +19,11 @@ the others sum it by client, by method and by prefix.
   SCANNED   keys that range reads scanned
   CHANGES   keys that were put or deleted
 
-Each member and observer keeps its own statistics, for two days or since it started. With authentication on, only root may see them.`;
+The last table says who holds what now: storage, requests a second, watches and leases. TOTAL is the sum over the members. Requests and
+watches are limited at each member, so USED is that of the member AT which it is largest.
+
+Each member and observer keeps its own statistics, for two days or since it started. With authentication on, they need a role that may
+observe the cluster. Other users see only what they hold themselves.`;
 
 const EXAMPLES = `# Who keeps the cluster busy right now?
 quorate top
@@ -66,6 +71,7 @@ export const topCommand: CtlCommand = {
       const columns = io.isInteractive ? process.stdout.columns || Infinity : Infinity;
       const view = { ...options, limit: options.limit || ROWS_DEFAULT, nowMs: requestedMs, lastMs, columns };
       printer.print({ simple: () => [textOf(reports, view)], json: () => jsonOf(reports, view) });
+      checkPermitted(reports);
       checkComplete(reports);
     } finally {
       collector.close();
@@ -77,6 +83,10 @@ function sortOf(name: string): View["sort"] {
   if (name === "") return undefined;
   if (Object.hasOwn(FIGURES, name)) return FIGURES[name as keyof typeof FIGURES];
   throw new UsageError(`--sort takes ${Object.keys(FIGURES).join(", ")}, and not ${JSON.stringify(name)}`);
+}
+
+function checkPermitted({ isDenied }: TrafficReports): void {
+  if (isDenied) throw new CommandError(`permission denied: seeing what all clients do ${NEEDS_OBSERVE}`);
 }
 
 /**
@@ -104,8 +114,7 @@ async function follow(
   for (;;) {
     const nowMs = Date.now();
     const reports = await collector.collect(NOW_MS, REFRESH_MS);
-    const freeLines = (process.stdout.rows || 24) - FRAME_LINES - reports.missing.length - 1;
-    const limit = options.limit || Math.max(2, Math.floor(freeLines / TABLE_COUNT));
+    const limit = options.limit || rowsThatFit(reports, (process.stdout.rows || 24) - 1);
     const text = textOf(reports, {
       ...options,
       limit,
@@ -113,8 +122,9 @@ async function follow(
       lastMs: NOW_MS,
       columns: process.stdout.columns || Infinity,
     });
-    progress.write("\x1b[H\x1b[J");
+    if (!reports.isDenied) progress.write("\x1b[H\x1b[J");
     out(Buffer.from(text));
+    checkPermitted(reports);
     await new Promise((resolve) => setTimeout(resolve, Math.max(0, nowMs + REFRESH_MS - Date.now())));
   }
 }

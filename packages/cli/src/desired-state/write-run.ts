@@ -55,7 +55,7 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
     if (!(error instanceof NoSpaceError)) throw error;
 
     const cause = new Error(
-      "`quorate space` shows what fills the quota. Freeing space compacts the history that has the old values, so first run\n" +
+      "Freeing space is for root, with `quorate space`. It compacts the history that has the old values, so root should first run\n" +
         "`quorate snapshot save FILE`. `undelete` and `revert` read it with --from FILE",
     );
     throw new CommandError(error.message, { cause });

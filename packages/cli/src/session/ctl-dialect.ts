@@ -118,7 +118,8 @@ const HINTS: Partial<Record<ErrorKind, string>> = {
   NoPasswordUser: "this user has no password: present its client certificate with --cert and --key",
   PermissionDenied:
     "log in with --user NAME if you have not; `quorate ctl user get NAME --detail` shows what a user may do; root can change it with `quorate ctl role grant-permission`",
-  NoSpace: "`quorate space` shows what fills the database, and `quorate space free` frees space",
+  NoSpace:
+    "`quorate space` shows what fills the database to a user who may observe the cluster, and root frees space with `quorate space free`",
   LeaseNotFound:
     "`quorate ctl lease grant SECONDS` creates a lease, and `quorate ctl lease list` shows the active leases",
   MemberNotFound: "`quorate ctl member list` shows the members and their IDs",

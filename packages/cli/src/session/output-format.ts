@@ -128,7 +128,7 @@ export class Output {
     else if (stamp.timeMs === 0)
       this.#explained.add("the request came through a member of etcd or of an earlier release");
     else if (stamp.address === "" && stamp.user === "" && stamp.request !== "lease-expiry") {
-      this.#explained.add("only root can see the names and addresses of other users");
+      this.#explained.add("only a user who may observe the cluster sees the names and addresses of other users");
     }
     return stampCells(stamp);
   }

@@ -8,7 +8,9 @@ import {
 } from "@quorate/api/messages";
 import { AccessError, StoreError } from "@quorate/client";
 import { type CallLimits, type Cluster, methods } from "@quorate/client/cluster";
+import { type ClusterHolding, combineHoldings } from "@quorate/health";
 import { endpointsOf, withEndpoint } from "../session/each-endpoint.ts";
+import { HOLDINGS } from "../session/holdings-table.ts";
 import { nullIfUnimplemented, ownMethod } from "../session/own-methods.ts";
 import type { Session } from "../session/session.ts";
 
@@ -91,6 +93,13 @@ export async function usageByPrefix(
   if (report !== null) return isOfMember ? report : withVotersLimits(session, report);
   const able = (await votersOf(session)).find(({ state }) => state !== null && state.usage !== null);
   return able === undefined ? null : withEndpoint(session, able.state!.endpoint, usageAt);
+}
+
+/** Returns who holds storage and leases, of which all members have the same. Rejects with StoreError. */
+export async function spaceHoldings(session: Session): Promise<ClusterHolding[]> {
+  const response = await session.call(HOLDINGS, {}).catch(nullIfUnimplemented);
+  const holdings = (response?.holdings ?? []).filter(({ limit }) => limit === "storage" || limit === "leases");
+  return combineHoldings([{ name: "", holdings }]);
 }
 
 /**

@@ -17,6 +17,8 @@ type Figures = Pick<PrefixSpace, (typeof FIGURES)[number]>;
  */
 const SHOWN_SHARE = 0.02;
 const ROWS_MAX = 24;
+/** The member list and a few users take less than this. */
+const TABLES_BYTES_MIN = 16 * 1024;
 const HEADINGS = ["LIVE", "HISTORY", "GROWTH", "WRITTEN", "KEYS"];
 
 /** Formats the whole report. `requestedMs` is the time from which the user wanted growth to be measured. */
@@ -26,11 +28,21 @@ export function reportText(report: SpaceByPrefixResponse, requestedMs: number): 
   const shortened = usage.compactsForSpace ? "; the oldest is compacted automatically" : "";
   return [
     `Live     ${shareText(usage.liveBytes, usage.quotaBytes)}`,
+    ...tablesLine(report),
     `History  ${shareText(usage.historyBytes, usage.historyLimitBytes)}${from}${shortened}`,
     `Growth   ${sinceText(report, requestedMs)}`,
     "",
     tableText(report),
   ].join("\n");
+}
+
+/** Says how much of the live bytes are in no key, if that is much. The table of prefixes does not show them. */
+function tablesLine({ usage, total }: SpaceByPrefixResponse): string[] {
+  const bytes = usage!.liveBytes - total!.liveBytes;
+  const isMuch = bytes >= TABLES_BYTES_MIN && bytes >= usage!.liveBytes / 10;
+  return total!.prefix.length === 0 && isMuch
+    ? [`         ${sizeText(bytes)} of that in leases, users and metadata`]
+    : [];
 }
 
 /** Formats the table: the requested prefix, followed by its largest sub-prefixes, each indented under its parent. */

@@ -2,7 +2,16 @@
  * Renders the report of `quorate cluster status` as text. Scripts read the form for a pipe, which has every column, and
  * one line for each finding. The form for a terminal fits its width, and has the short form of each finding.
  */
-import { backupsText, type Diagnosis, type Finding, nameOf, sentencesOf } from "@quorate/health";
+import {
+  backupsText,
+  type Diagnosis,
+  type Finding,
+  holdingsIn,
+  holdingsText,
+  namedReportsOf,
+  nameOf,
+  sentencesOf,
+} from "@quorate/health";
 import { printable, wrapped } from "@quorate/platform/terminal-text";
 import { printableLines } from "../command/lines.ts";
 import type { CommandFormatter } from "../connection/suggested-commands.ts";
@@ -87,5 +96,7 @@ function remarksOn(report: StatusReport | null): string[] {
   const members = report?.members ?? [];
   const statusOnly = members.filter(({ isStatusOnly }) => isStatusOnly).map(nameOf);
   const unchecked = statusOnly.length === 0 ? "" : `${STATUS_ONLY_NOTE} ${statusOnly.join(", ")}.`;
-  return [unchecked, backupsText(members)].filter((text) => text !== "");
+  return [unchecked, holdingsText(holdingsIn(namedReportsOf(members))), backupsText(members)].filter(
+    (text) => text !== "",
+  );
 }

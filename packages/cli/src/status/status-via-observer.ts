@@ -19,8 +19,9 @@ import type { MemberStatus, StatusReport } from "./status-report.ts";
 
 /** Calls the Report RPC, for the whole cluster or only for the server at the endpoint. Rejects if the RPC fails. */
 export async function reportAt<Report>(endpoint: Endpoint, ofCluster: boolean): Promise<Report> {
-  const { json } = await endpoint.call(REPORT, { ofCluster });
-  return JSON.parse(json) as Report;
+  const { json, isWhole } = await endpoint.call(REPORT, { ofCluster });
+  // 1.3.0 says only whether the reader is root.
+  return { ...(!isWhole && { clearance: "none" }), ...JSON.parse(json) } as Report;
 }
 
 /**

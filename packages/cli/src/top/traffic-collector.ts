@@ -5,11 +5,12 @@
 import { type Member, TopRequest, TopResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
-import { type ClusterReport, observersOf, type SelfReport, shortened } from "@quorate/health";
+import { type ClusterReport, type Holding, observersOf, type SelfReport, shortened } from "@quorate/health";
 import { quoted } from "@quorate/platform";
 import { CommandError } from "../command/errors.ts";
 import { withFlagNames } from "../session/connection-options.ts";
-import { ownMethod, REPORT } from "../session/own-methods.ts";
+import { HOLDINGS } from "../session/holdings-table.ts";
+import { nullIfUnimplemented, ownMethod, REPORT } from "../session/own-methods.ts";
 import type { Session } from "../session/session.ts";
 import { errorKindOf } from "../session/session-command.ts";
 
@@ -21,6 +22,10 @@ type Target = Pick<Member, "ID" | "name" | "clientURLs">;
 /** The responses of all members and observers. Their names are escaped for printing. */
 export interface TrafficReports {
   readonly received: readonly { readonly name: string; readonly top: TopResponse }[];
+  /** Who holds what at each server that counts it. A user who may not observe gets only its own rows. */
+  readonly holdings: readonly { readonly name: string; readonly holdings: readonly Holding[] }[];
+  /** True if the user may not observe, and so has received no statistics. */
+  readonly isDenied: boolean;
   /**
    * The members without a response. `why` is printed after the name. `hasNoStatistics` means that the member keeps no
    * statistics, as opposed to being unreachable.
@@ -46,8 +51,7 @@ export class TrafficCollector {
   }
 
   /**
-   * Queries all members and observers. Rejects with StoreError if the member list has never been fetched, and with
-   * CommandError if the user is not root.
+   * Queries all members and observers. Rejects with StoreError if the member list has never been fetched.
    */
   async collect(lastMs: number, timeoutMs: number): Promise<TrafficReports> {
     const given = await this.#session.connect();
@@ -72,7 +76,13 @@ export class TrafficCollector {
       }),
     );
     reports.sort((a, b) => (a.name < b.name ? -1 : 1));
-    return { received: reports.filter((each) => "top" in each), missing: reports.filter((each) => "why" in each) };
+    const answers = reports.filter((each) => "top" in each);
+    return {
+      received: answers.flatMap(({ name, top }) => (top === null ? [] : { name, top })),
+      holdings: answers.map(({ name, holdings }) => ({ name, holdings })),
+      isDenied: answers.some(({ top }) => top === null),
+      missing: reports.filter((each) => "why" in each),
+    };
   }
 
   close(): void {
@@ -113,19 +123,23 @@ export class TrafficCollector {
     given: Cluster | null,
     lastMs: number,
     timeoutMs: number,
-  ): Promise<{ top: TopResponse } | { why: string; hasNoStatistics: boolean }> {
+  ): Promise<{ top: TopResponse | null; holdings: readonly Holding[] } | { why: string; hasNoStatistics: boolean }> {
     if (clientURLs.length === 0) return { why: "has not started yet", hasNoStatistics: true };
     try {
-      let top = await given?.call(TOP, { lastMs }, { timeoutMs });
-      if (top?.header?.memberId !== ID) top = await (await this.#to(clientURLs)).call(TOP, { lastMs }, { timeoutMs });
-      if (top.header?.memberId === ID) return { top };
+      const ask = async (member: Cluster) => {
+        const [top, held] = await Promise.all([
+          member.call(TOP, { lastMs }, { timeoutMs }).catch(nullIfDenied),
+          member.call(HOLDINGS, {}, { timeoutMs }).catch(nullIfUnimplemented),
+        ]);
+        // A client of several endpoints may send the two calls to different members.
+        const isOfMember = [top, held].every((each) => each === null || each.header?.memberId === ID);
+        return isOfMember ? { top, holdings: held?.holdings ?? [] } : null;
+      };
+      const answer = (given && (await ask(given))) ?? (await ask(await this.#to(clientURLs)));
+      if (answer !== null) return answer;
       return { why: "cannot be reached: another member answers at its address", hasNoStatistics: false };
     } catch (error) {
       if (!(error instanceof StoreError || error instanceof CommandError)) throw error;
-      if (errorKindOf(error) === "PermissionDenied") {
-        const text = "only root may see what all clients do: ask with --user root, or as a user with the role root";
-        throw new CommandError(text);
-      }
       return error.code === "UNIMPLEMENTED"
         ? { why: "keeps no traffic statistics: it runs etcd", hasNoStatistics: true }
         : { why: `does not answer: ${quoted(withFlagNames(error.message)).slice(1, -1)}`, hasNoStatistics: false };
@@ -138,4 +152,9 @@ export class TrafficCollector {
     this.#connections.set(endpoints, connection);
     return connection;
   }
+}
+
+function nullIfDenied(error: unknown): null {
+  if (error instanceof StoreError && errorKindOf(error) === "PermissionDenied") return null;
+  throw error;
 }

@@ -34,6 +34,8 @@ const ANSWERS: TrafficReports = {
     { name: "m1", top: topOf(9e6, reads, puts) },
     { name: "m2", top: topOf(60_000, { ...reads, calls: 200 }) },
   ],
+  holdings: [],
+  isDenied: false,
   missing: [{ name: "m3", why: "does not answer", hasNoStatistics: false }],
 };
 const VIEW: View = { nowMs: 1e12, lastMs: 3_600_000, limit: 1, sort: undefined, columns: Infinity };

@@ -10,9 +10,11 @@ import {
   type UsageTable,
   usageIdOf,
 } from "@quorate/api/messages";
+import { combineHoldings } from "@quorate/health";
 import { durationText, localTimeText, sizeText } from "@quorate/platform/formats";
 import { columnWidths, tableLines } from "@quorate/platform/table";
 import { printable } from "@quorate/platform/terminal-text";
+import { holdingLines, holdingsJson } from "../session/holdings-table.ts";
 import type { TrafficReports } from "./traffic-collector.ts";
 
 /** The numeric columns, keyed by the names that --sort accepts. */
@@ -38,12 +40,16 @@ export interface View {
 }
 
 const TABLES = ["details", "clients", "methods", "prefixes"] as const;
+
 /**
- * The number of output lines that are not data rows. The title takes one. Each table takes three: an empty line, the
- * headings, and the row that sums up the omitted rows.
+ * Returns the rows for each table with which the output fits into `lineCount` lines. The title takes one line. Each table
+ * takes three besides its rows: an empty line, the headings, and the row that sums up the omitted rows.
  */
-export const FRAME_LINES: number = 1 + 3 * TABLES.length;
-export const TABLE_COUNT: number = TABLES.length;
+export function rowsThatFit({ missing, holdings }: TrafficReports, lineCount: number): number {
+  const tableCount = TABLES.length + (holdings.some((each) => each.holdings.length > 0) ? 1 : 0);
+  const rows = Math.floor((lineCount - 1 - missing.length) / tableCount) - 3;
+  return Math.max(tableCount > TABLES.length ? 1 : 2, rows);
+}
 
 interface Row extends Usage {
   /** The members that served these calls, the one with the most calls first. */
@@ -77,7 +83,8 @@ export function jsonOf(reports: TrafficReports, view: View): string {
     const shown = [...USAGE_TABLES[table], ...Object.values(FIGURES), "members"] as const;
     return [table, rowsOf(reports, table, view).map((row) => Object.fromEntries(shown.map((key) => [key, row[key]])))];
   });
-  return JSON.stringify({ untilMs: nowMs, members, missing, ...Object.fromEntries(tables) });
+  const holdings = holdingsJson(combineHoldings(reports.holdings));
+  return JSON.stringify({ untilMs: nowMs, members, missing, ...Object.fromEntries(tables), holdings });
 }
 
 export function textOf(reports: TrafficReports, view: View): string {
@@ -99,7 +106,9 @@ export function textOf(reports: TrafficReports, view: View): string {
     const rows = rowsOf(reports, table, view);
     if (rows.length > 0) lines.push("", ...linesOf(rows, table, view));
   }
-  return `${lines.join("\n")}\n`;
+  const held = holdingLines(combineHoldings(reports.holdings), view.limit, true);
+  if (held.length > 0) lines.push(...(lines.length > 0 ? [""] : []), ...held);
+  return lines.map((line) => `${line}\n`).join("");
 }
 
 /** The columns that are dropped, in this order, if the screen is too narrow even with truncated names. */

@@ -1,5 +1,6 @@
 /** The "Users and roles" page: users, their roles, and each role's permissions. */
 
+import { SUSPENDED_ROLE } from "@quorate/api/role-settings";
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { Button, Link } from "../components/controls.tsx";
@@ -135,8 +136,12 @@ function Roles({ roles }: { roles: readonly string[] | null | undefined }) {
   return (
     <span class="row roles">
       {roles.slice(0, ROLES_SHOWN).map((role) => (
-        <a key={role} class="badge accent" href={hrefOf("access", `role/${role}`)}>
-          <bdi>{shownText(role)}</bdi>
+        <a
+          key={role}
+          class={`badge ${role === SUSPENDED_ROLE ? "bad" : "accent"}`}
+          href={hrefOf("access", `role/${role}`)}
+        >
+          <bdi>{role === SUSPENDED_ROLE ? "suspended" : shownText(role)}</bdi>
         </a>
       ))}
       {roles.length > ROLES_SHOWN && <span class="faint">and {roles.length - ROLES_SHOWN} more</span>}

@@ -1,9 +1,11 @@
 /** Displays a list of permissions: key ranges and their access types. */
 
+import type { LimitName } from "@quorate/api/role-settings";
+import { sizeText } from "@quorate/platform/formats";
 import type { ComponentChildren } from "preact";
 import { countText } from "../components/number-format.ts";
 import type { KeyRange } from "../member/bytes.ts";
-import { describe, type Permission } from "./permissions.ts";
+import { describe, type Permission, settingOf } from "./permissions.ts";
 
 interface PermissionListProps {
   readonly permissions: readonly Permission[];
@@ -19,9 +21,7 @@ export function PermissionList({ permissions, limit, action }: PermissionListPro
       {permissions.slice(0, limit).map((permission) => (
         <li key={`${permission.key.join()};${permission.end.join()}`}>
           <span class={`badge ${permission.canWrite ? "accent" : ""}`}>{accessText(permission)}</span>
-          <span>
-            <RangeText range={permission} />
-          </span>
+          <span>{settingText(permission) ?? <RangeText range={permission} />}</span>
           {action?.(permission)}
         </li>
       ))}
@@ -34,7 +34,26 @@ export function PermissionList({ permissions, limit, action }: PermissionListPro
   );
 }
 
-export function accessText({ canRead, canWrite }: Permission): string {
+const LIMIT_TEXTS: Readonly<Record<LimitName, (max: number) => string>> = {
+  storage: (max) => `${sizeText(max)} of storage, in the keys that the role may write`,
+  requests: (max) => `${countText(max)} requests a second, for each user at each member`,
+  watches: (max) => `${countText(max)} watches, for each user at each member`,
+  leases: (max) => `${countText(max)} leases for each user`,
+};
+
+/** Describes the limit, or the permission to observe, that a permission stands for; null for a permission on keys. */
+export function settingText(permission: Permission): string | null {
+  const setting = settingOf(permission);
+  if (setting === null) return null;
+  if (setting.kind === "limit") return LIMIT_TEXTS[setting.name](setting.max);
+  return "the cluster's status, load, space, backups and authors, but no values";
+}
+
+export function accessText(permission: Permission): string {
+  const setting = settingOf(permission);
+  if (setting !== null) return setting.kind;
+
+  const { canRead, canWrite } = permission;
   return canRead && canWrite ? "read and write" : canWrite ? "write" : "read";
 }
 

@@ -1,4 +1,6 @@
 /** Role permissions: key ranges with read access, write access or both. */
+import { PermissionType } from "@quorate/api/enums";
+import { decodeRoleSetting, type RoleSetting } from "@quorate/api/role-settings";
 import { compareBytes, type KeyRange, keyAfter, keyOfText, prefixEnd, textOfKey } from "../member/bytes.ts";
 
 export interface Permission extends KeyRange {
@@ -29,6 +31,11 @@ export function describe({ key, end }: KeyRange): Described {
   return { kind: "range", text, end: textOfKey(end) };
 }
 
+/** Returns the limit, or the permission to observe, that a permission stands for; null for a permission on keys. */
+export function settingOf({ key, end, canRead, canWrite }: Permission): RoleSetting | null {
+  return canRead && !canWrite ? decodeRoleSetting({ permType: PermissionType.READ, key, rangeEnd: end }) : null;
+}
+
 /**
  * Parses a key range from user input. The prefix /app/ may be written "/app/", "/app/*" or "/app/…"; a literal asterisk
  * is \x2a. Returns null if input is missing, or the end is not after the start.
@@ -55,18 +62,34 @@ export function widened(permission: Permission, others: readonly Permission[]): 
 
 /**
  * Merges the permissions of several roles. The result has one entry per key range, with the union of the roles' access.
- * A range is omitted if a larger range covers it with at least the same access.
+ * A range is omitted if a larger range covers it with at least the same access. The settings come last, and of each
+ * limit only the lowest, which is the one that applies.
  */
 export function combined(permissions: readonly Permission[]): readonly Permission[] {
   const byRange = new Map<string, Permission>();
-  for (const each of permissions) {
+  for (const each of permissions.filter((each) => settingOf(each) === null)) {
     const range = `${each.key.join()};${each.end.join()}`;
     byRange.set(range, widened(each, [byRange.get(range) ?? each]));
   }
   const distinct = [...byRange.values()];
-  return distinct
+  const onKeys = distinct
     .filter((each) => !distinct.some((other) => other !== each && isWithin(each, other)))
     .sort((a, b) => compareBytes(a.key, b.key));
+  return [...onKeys, ...applyingSettings(permissions)];
+}
+
+function applyingSettings(permissions: readonly Permission[]): Permission[] {
+  const lowest = new Map<string, { permission: Permission; max: number }>();
+  for (const permission of permissions) {
+    const setting = settingOf(permission);
+    if (setting === null) continue;
+
+    const [name, max] = setting.kind === "limit" ? [setting.name, setting.max] : ["observe", 0];
+    // Each role's storage is limited on its own.
+    const id = name === "storage" ? `${name} ${max}` : name;
+    if (max < (lowest.get(id)?.max ?? Number.POSITIVE_INFINITY)) lowest.set(id, { permission, max });
+  }
+  return Array.from(lowest.values(), ({ permission }) => permission);
 }
 
 /** True if `outer` covers all keys of `inner` with at least the same access. */

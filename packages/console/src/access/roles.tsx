@@ -1,5 +1,6 @@
 /** The detail page of a role: its permissions and its users. */
 
+import { SUSPENDED_ROLE } from "@quorate/api/role-settings";
 import { useState } from "preact/hooks";
 import { Button, Choice, Link, submitting, TextField } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
@@ -10,7 +11,7 @@ import { shownText } from "../member/bytes.ts";
 import { useAttempt, useLive, useLoaded } from "../page-hooks.ts";
 import { goTo, hrefOf } from "../routing.ts";
 import { grant, manage, ROOT, type RoleUsers, readRole, refusedText, revoke, usersOfRole } from "./access-calls.ts";
-import { accessText, PermissionList, RangeText } from "./permission-list.tsx";
+import { accessText, PermissionList, RangeText, settingText } from "./permission-list.tsx";
 import { describe, type Permission, type RangeKind, rangeOf } from "./permissions.ts";
 
 const EVERY_MS = 10_000;
@@ -39,7 +40,12 @@ export function RoleView({ name }: { name: string }) {
         <>
           <Card title="Allows">
             {name === ROOT && <Notice kind="info">This role may do everything, which cannot be changed.</Notice>}
-            {value.length === 0 && <Empty>Nothing yet. Grant access to keys below.</Empty>}
+            {name === SUSPENDED_ROLE && (
+              <Notice kind="info">
+                Users with this role are suspended: they are refused, whatever their other roles allow.
+              </Notice>
+            )}
+            {value.length === 0 && name !== SUSPENDED_ROLE && <Empty>Nothing yet. Grant access to keys below.</Empty>}
             {name !== ROOT && (
               <PermissionList
                 permissions={value}
@@ -48,7 +54,7 @@ export function RoleView({ name }: { name: string }) {
                   mayChange && (
                     <Button
                       text="Revoke"
-                      aria-label={`Revoke ${accessText(permission)} ${nameOfRange(permission)}`}
+                      aria-label={`Revoke ${accessText(permission)} ${settingText(permission) ?? nameOfRange(permission)}`}
                       onClick={() => void remove(permission)}
                     />
                   )
@@ -56,7 +62,7 @@ export function RoleView({ name }: { name: string }) {
               />
             )}
           </Card>
-          {mayChange && <GrantForm role={name} onGranted={refresh} />}
+          {mayChange && name !== SUSPENDED_ROLE && <GrantForm role={name} onGranted={refresh} />}
           {users.value !== undefined && <Users users={users.value} />}
           {mayChange && (
             <footer class="row">

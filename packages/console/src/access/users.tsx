@@ -1,17 +1,18 @@
 /** The detail page of a user: roles, effective permissions and editing controls. */
 
+import { SUSPENDED_ROLE } from "@quorate/api/role-settings";
 import { useState } from "preact/hooks";
 import { Button, Link, submitting, TextField } from "../components/controls.tsx";
 import { Confirmation, useConfirmation } from "../components/dialog.tsx";
 import { Card, Detail } from "../components/lists.tsx";
-import { Empty, EmptyCard, ErrorNotice } from "../components/notice.tsx";
+import { Empty, EmptyCard, ErrorNotice, Notice } from "../components/notice.tsx";
 import type { Member } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
 import { useAttempt, useLive, useSession } from "../page-hooks.ts";
 import { goTo, hrefOf } from "../routing.ts";
 import { addUser, listRoles, manage, ROOT, readRole, readUser, refusedText } from "./access-calls.ts";
 import { PermissionList } from "./permission-list.tsx";
-import { combined } from "./permissions.ts";
+import { ALL_KEYS, combined } from "./permissions.ts";
 
 const EVERY_MS = 10_000;
 /**
@@ -98,13 +99,17 @@ export function UserAccess({ roles }: { roles: readonly string[] }) {
   const { value, error } = useLive(
     async (member, signal) => {
       const permissions = await Promise.all(roles.slice(0, ROLES_MAX).map((role) => readRole(member, role, signal)));
-      return combined(permissions.flatMap((each) => each ?? []));
+      // No limit applies to a user with the role root.
+      return roles.includes(ROOT) ? [ALL_KEYS] : combined(permissions.flatMap((each) => each ?? []));
     },
     ACCESS_EVERY_MS,
     [roles.join("\n")],
   );
   return (
     <Card title="Effective permissions" error={error}>
+      {roles.includes(SUSPENDED_ROLE) && !roles.includes(ROOT) && (
+        <Notice kind="info">Suspended: none of this is allowed until the role {SUSPENDED_ROLE} is revoked.</Notice>
+      )}
       {value?.length === 0 && <Empty>No keys at all.</Empty>}
       {value !== undefined && <PermissionList permissions={value} limit={PERMISSIONS_SHOWN} />}
     </Card>
@@ -173,7 +178,8 @@ function DeleteUser({ name, onClose }: UserDialogProps) {
     <Confirmation title="Delete a user" button="Delete the user" isDangerous run={run} onClose={onClose}>
       <p>
         <bdi class="name">{shownText(name)}</bdi> is gone at once, with the password and the list of roles. Programs
-        that use this name are refused from then on. The roles themselves and all keys stay.
+        that use this name are refused from then on, and its client files are revoked. The roles themselves and all keys
+        stay.
       </p>
     </Confirmation>
   );

@@ -2,14 +2,19 @@
 import { Button } from "../components/controls.tsx";
 import "./cluster.css";
 import {
+  adviseFor,
   backupsText,
   type ClusterReport,
+  clearanceIn,
   diagnose,
   entriesBehind,
   type Finding,
   type Health,
+  holdingsIn,
+  holdingsText,
   isObserverMember,
   leaderOf,
+  namedReportsOf,
   nameOf,
   type ObserverState,
   observersOf,
@@ -65,6 +70,9 @@ export function ClusterPage(_: PageProps) {
   const { report, atMs } = latest;
   const { report: earlier } = seen.findLast((each) => atMs - each.atMs >= EARLIER_MS) ?? seen[0]!;
   const { health, leadership, findings } = diagnose(report, Date.now(), { earlier: seen[0]!.report });
+  const clearance = clearanceIn(report);
+  const onAction = clearance === "root" ? action.ask : null;
+  const holders = holdingsText(holdingsIn(namedReportsOf(report.members)));
   const user = userOfCommands(session);
   const leader = leaderOf(report);
   const members = report.members.toSorted(byName);
@@ -76,6 +84,7 @@ export function ClusterPage(_: PageProps) {
         <section class={`card verdict ${health}`} aria-live="polite">
           <h1>{HEADLINES[health]}</h1>
           {health !== "down" && <p>{`${leadership} ${backupsText(report.members)}`.trim()}</p>}
+          {health !== "down" && holders !== "" && <p>{holders}</p>}
         </section>
       ) : error === null ? (
         <section class="card verdict" aria-live="polite">
@@ -89,8 +98,8 @@ export function ClusterPage(_: PageProps) {
       )}
       {isCurrent && <AtLearner report={report} />}
       {action.done}
-      {cardsOf(findings).map((those) => (
-        <FindingCard key={those[0]!.title} findings={those} members={members} user={user} onAction={action.ask} />
+      {cardsOf(findings.map((each) => adviseFor(clearance, each))).map((those) => (
+        <FindingCard key={those[0]!.title} findings={those} members={members} user={user} onAction={onAction} />
       ))}
       <div class={`grid members ${isCurrent ? "" : "stale"}`}>
         {members.map((member) => (
@@ -100,7 +109,7 @@ export function ClusterPage(_: PageProps) {
             isLeader={member === leader && member.kind !== "silent"}
             asked={members.find(({ id }) => id === report.askedId)}
             behind={entriesBehind(member, report, earlier)}
-            onAction={action.ask}
+            onAction={onAction}
           />
         ))}
       </div>
@@ -183,7 +192,8 @@ interface FindingCardProps {
   readonly findings: readonly Finding[];
   readonly members: readonly ReportedMember[];
   readonly user: string | null;
-  readonly onAction: (action: Action) => void;
+  /** Null if the reader may change nothing. */
+  readonly onAction: ((action: Action) => void) | null;
 }
 
 function FindingCard({ findings, members, user, onAction }: FindingCardProps) {
@@ -217,7 +227,7 @@ function FindingCard({ findings, members, user, onAction }: FindingCardProps) {
       {blocks.map((text) => (
         <Command key={text} text={text} />
       ))}
-      {alarms.length > 0 && (
+      {alarms.length > 0 && onAction !== null && (
         <Button
           text={`Disarm the ${alarms.length === 1 ? "alarm" : "alarms"} …`}
           onClick={() => onAction({ kind: "disarm", alarms })}

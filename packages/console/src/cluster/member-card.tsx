@@ -25,7 +25,8 @@ interface MemberCardProps {
   readonly asked: ReportedMember | undefined;
   /** The number of Raft log entries that the member has yet to apply; null if unknown. */
   readonly behind: number | null;
-  readonly onAction: (action: Action) => void;
+  /** Null if the reader may change nothing. */
+  readonly onAction: ((action: Action) => void) | null;
 }
 
 export function MemberCard({ member, isLeader, asked, behind, onAction }: MemberCardProps) {
@@ -66,18 +67,20 @@ export function MemberCard({ member, isLeader, asked, behind, onAction }: Member
           <span class="mono">{member.id}</span>
         </Fact>
       </dl>
-      <footer class="row">
-        {isVoting && !isLeader && <Button text="Make leader …" onClick={() => onAction({ kind: "lead", member })} />}
-        {isVoting && <Button text="Defragment …" onClick={() => onAction({ kind: "defragment", member })} />}
-        {member.isLearner && !isSilent && !isObserverMember(member) && (
-          <Button text="Promote to voter …" onClick={() => onAction({ kind: "promote", member })} />
-        )}
-        <Button
-          text="Remove …"
-          aria-label={`Remove ${nameOf(member)} …`}
-          onClick={() => onAction({ kind: "remove", member })}
-        />
-      </footer>
+      {onAction !== null && (
+        <footer class="row">
+          {isVoting && !isLeader && <Button text="Make leader …" onClick={() => onAction({ kind: "lead", member })} />}
+          {isVoting && <Button text="Defragment …" onClick={() => onAction({ kind: "defragment", member })} />}
+          {member.isLearner && !isSilent && !isObserverMember(member) && (
+            <Button text="Promote to voter …" onClick={() => onAction({ kind: "promote", member })} />
+          )}
+          <Button
+            text="Remove …"
+            aria-label={`Remove ${nameOf(member)} …`}
+            onClick={() => onAction({ kind: "remove", member })}
+          />
+        </footer>
+      )}
     </section>
   );
 }

@@ -7,7 +7,7 @@ test("a version without a user shows whether the user was absent, unknown or wit
   const expected: [RevisionMetadata, string][] = [
     [{ time, user: "ann", address: "10.0.0.7", request: "txn" }, "ann: txn from 10.0.0.7"],
     [{ time, address: "local", request: "lease-revoke" }, "not logged in: lease revoked from a Unix socket"],
-    [{ time, request: "delete" }, "only root sees who: delete"],
+    [{ time, request: "delete" }, "hidden from you: delete"],
     [{ time, request: "lease-expiry" }, "nobody: lease expired"],
     [{ user: "ann", request: "put" }, "ann: put from unknown address"],
     [{ request: "put" }, "unknown: put"],

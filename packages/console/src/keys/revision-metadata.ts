@@ -29,7 +29,7 @@ export function authorOf({ time, user, address, request }: RevisionMetadata): Au
   if (address !== undefined) return { user: null, note: "not logged in", details };
   // A member always records the client's address along with the time of a change. If the time is present but the
   // address is missing, the member has hidden the address from this user.
-  if (time !== undefined) return { user: null, note: "only root sees who", details: how };
+  if (time !== undefined) return { user: null, note: "hidden from you", details: how };
   return { user: null, note: "unknown", details: how };
 }
 

@@ -6,6 +6,7 @@ import { countText } from "../components/number-format.ts";
 import { useLive, usePage } from "../page-hooks.ts";
 import type { PageProps } from "../routing.ts";
 import { Chart, type ChartProps, type Figure } from "./chart.tsx";
+import { Holdings } from "./holdings.tsx";
 
 const EVERY_MS = 2000;
 
@@ -90,6 +91,7 @@ export function LoadPage(_: PageProps) {
           <Chart key={chart.title} {...chart} points={points} />
         ))}
       </div>
+      <Holdings />
     </div>
   );
 }

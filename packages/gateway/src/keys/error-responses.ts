@@ -183,7 +183,7 @@ const KNOWN: Partial<Record<ErrorKind, Problem>> = {
     status: 507,
     error:
       "the database has reached its quota (--quota-backend-bytes), or the limit of its history, or a member's volume is full",
-    hint: "quorate space shows what fills it, and quorate space free frees space",
+    hint: "root can see what fills it with quorate space, and free space with quorate space free",
   },
   RequestTooLarge: {
     status: 413,

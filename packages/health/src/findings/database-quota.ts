@@ -4,6 +4,7 @@
  */
 
 import { FINDINGS } from "../finding-table.ts";
+import { amountText, holderText, holdingsIn, largestHolder } from "../holdings.ts";
 import type { Alarm, ClusterReport, SelfReport } from "../report.ts";
 import {
   DISARM_SHARE,
@@ -15,6 +16,7 @@ import {
 } from "../space-usage.ts";
 import { fullestOf, volumeRemedy, volumeText } from "./disk-space.ts";
 import { asWord, type Brief, type Finding, finding, type NamedReport, namedReportsOf } from "./finding.ts";
+import { suspendCommand } from "./role-limits.ts";
 
 const DEFRAGMENT = "defrag --cluster";
 export const DISARM = "alarm disarm";
@@ -51,6 +53,23 @@ function memoryText({ memoryShare = 0 }: SpaceReport): string {
   return `keys, history, leases and watches take ${percentOf(memoryShare, 1)} of their memory`;
 }
 
+/** Says who holds the leases and what helps, if they take most of the live bytes. Deleting keys would not help then. */
+function leaseCause({ space, limits }: SelfReport): { text: string; remedy: string; ownCommands: string[] } | null {
+  if (space?.leases === undefined || space.leases.bytes <= space.liveBytes / 2) return null;
+
+  const { count, bytes } = space.leases;
+  const holder = largestHolder(holdingsIn([{ name: "", limits }]), "leases", count / 10);
+  const held =
+    holder === undefined ? "" : `, ${amountText("leases", holder.total)} of them held by ${holderText(holder)}`;
+  const suspend = holder && suspendCommand(holder);
+  const stop = suspend === undefined ? "Stop the program that grants them" : "Suspend that user";
+  return {
+    text: `${amountText("leases", count)} leases take ${percentOf(bytes, space.quotaBytes)} of the quota${held}`,
+    remedy: `${stop} and let them expire, revoke them, or raise --quota-backend-bytes.`,
+    ownCommands: [suspend ?? "space"],
+  };
+}
+
 /** Reports only the member that is nearest to its limit, because all members hold the same data. */
 function fullestMemberFindings(reported: readonly NamedReport[], part: Part): Finding[] {
   const [fullest] = reported
@@ -58,9 +77,12 @@ function fullestMemberFindings(reported: readonly NamedReport[], part: Part): Fi
     .sort((a, b) => b.share - a.share);
   if (fullest === undefined || fullest.share < NEARLY_FULL) return [];
   const { own, space } = fullest;
-  const title = `At ${own.name}, ${usageText(space, part)}.`;
+  const leases = part === "live" ? leaseCause(own) : null;
+  const title = `At ${own.name}, ${leases?.text ?? usageText(space, part)}.`;
   const smaller = smallerLimitOf(own, reported);
   if (smaller !== undefined) return [finding(KINDS[part], title, { advice: `${EFFECT} Delete nothing: ${smaller}.` })];
+  if (leases !== null)
+    return [finding(KINDS[part], title, { advice: `${EFFECT} ${leases.remedy}`, ownCommands: leases.ownCommands })];
   return [finding(KINDS[part], title, { effect: EFFECT, ownCommands: ["space", freeCommand(space, part)] })];
 }
 
@@ -140,6 +162,11 @@ export function noSpaceRemedy(
       "would still not fit, or --auto-disarm-nospace is off.";
     return { advice, commands: [DISARM], alarm };
   }
+  const leases = full.includes("live") ? leaseCause(reported) : null;
+  if (leases !== null) {
+    const { text, remedy, ownCommands } = leases;
+    return { advice: `${refuses}: ${text}.${doubt} ${remedy}`, brief: briefly(text, remedy), ownCommands, alarm };
+  }
   const causes = full.map((part) => usageText(space, part)).join("; ");
   // If both the live keys and the old revisions are near their limits, give advice only on the live keys. The suggested
   // command, `space free` with a prefix, also compacts the old revisions.
@@ -194,8 +221,8 @@ function usageOf({ space, databaseBytes, quotaBytes }: SelfReport): Omit<SpaceUs
 }
 
 /**
- * Returns part of a sentence that says how near the live keys or the old revisions are to their size limit. For the
- * root user it also names the key prefix that uses the most space.
+ * Returns part of a sentence that says how near the live keys or the old revisions are to their size limit. For a
+ * reader who may observe, it also names the key prefix that uses the most space.
  */
 function usageText(space: SpaceReport, part: Part): string {
   const takes =

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type HeavyHitter, reportText } from "../report.ts";
+import { reportText } from "../clearance.ts";
+import type { HeavyHitter } from "../report.ts";
 import { diagnoseMembers, member, titles } from "../testing/reports.ts";
 
 const forRoot = { user: "shop", address: "10.0.0.7", program: "report.py", method: "Range", prefix: "app/*" };
@@ -18,7 +19,7 @@ test("non-root users see a heavy hitter without its identity, and an unknown kin
   const later = { excess: "dreams", perSecond: 1 } as unknown as HeavyHitter;
   const asked = member(1, { greedyClients: [READER, later] });
   const seen = diagnoseMembers([
-    { ...asked, report: JSON.parse(reportText(asked.report!, false)) },
+    { ...asked, report: JSON.parse(reportText(asked.report!, "none")) },
     member(2),
     member(3),
   ]);

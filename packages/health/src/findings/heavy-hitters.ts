@@ -4,12 +4,19 @@
  */
 import type { HeavyHitter, ReportedMember } from "../report.ts";
 import { type Finding, finding, namedReportsOf, RECENT_LOAD } from "./finding.ts";
+import { suspendCommand } from "./role-limits.ts";
 
 /**
  * Two pieces of message text for each way in which a client can overload a member. `does` describes what the client
  * does per second, such as "reads 50 MB". `remedy` says what the client should do instead.
  */
-const EXCESSES: Readonly<Record<HeavyHitter["excess"], readonly [does: (amount: number) => string, remedy: string]>> = {
+type Excess = readonly [does: (amount: number, inFlight: number) => string, remedy: string];
+const EXCESSES: Readonly<Record<HeavyHitter["excess"], Excess>> = {
+  queue: [
+    (writes, inFlight) =>
+      `keeps ${inFlight.toLocaleString("en-US")} writes in flight, and makes ${writes.toLocaleString("en-US")}`,
+    "send fewer writes at once",
+  ],
   reads: [(bytes) => `reads ${Math.round(bytes / 1e6)} MB`, "read once and then watch for changes"],
   writes: [(bytes) => `writes ${Math.round(bytes / 1e6)} MB`, "write less, before the database is full"],
   scans: [(keys) => `scans ${Math.round(keys / 1e6)} million keys`, "request narrower ranges, and less often"],
@@ -28,10 +35,15 @@ export function heavyHitterFindings(members: readonly ReportedMember[]): Finding
     greedyClients
       // Skip unknown kinds of overload, which a later release may report.
       .filter(({ excess }) => Object.hasOwn(EXCESSES, excess))
-      .map(({ excess, perSecond, forRoot }) => {
+      .map(({ excess, perSecond, inFlight = 0, forRoot }) => {
         const [does, remedy] = EXCESSES[excess];
-        const title = `${whoOf(forRoot)} is overloading ${name}: it ${does(perSecond)} a second${whatOf(forRoot)}.`;
-        const advice = `Other clients wait meanwhile. Stop that program, or make it ${remedy}.`;
+        const title = `${whoOf(forRoot)} is overloading ${name}: it ${does(perSecond, inFlight)} a second${whatOf(forRoot)}.`;
+        const suspend = suspendCommand({ kind: "user", name: forRoot?.user ?? "" });
+        const step =
+          suspend === undefined
+            ? `Stop that program, or make it ${remedy}`
+            : `Make it ${remedy}, give its user's role a limit of requests, or run "quorate ${suspend}"`;
+        const advice = `Other clients wait meanwhile. ${step}.`;
         return finding("greedy-client", title, { advice, memberId, ownCommands: [RECENT_LOAD] });
       }),
   );
@@ -40,6 +52,7 @@ export function heavyHitterFindings(members: readonly ReportedMember[]): Finding
 function whoOf(client: HeavyHitter["forRoot"]): string {
   if (client === undefined) return "A client";
   const { user, address, program } = client;
+  if (address === "") return `The user "${user}"`;
   return `The client${program && ` "${program}"`}${user && ` of user "${user}"`} at ${address}`;
 }
 

@@ -5,7 +5,9 @@ import type { FitnessReport } from "../fitness-report.ts";
 import type { SeenObserver } from "../observer-reports.ts";
 import type { ClusterReport, ReportedMember, SelfReport, WriteTimes } from "../report.ts";
 import type { WitnessReport } from "../witness-report.ts";
-import { cluster, DAY_MS, member, NOW_MS, silent } from "./reports.ts";
+import { cluster, DAY_MS, holding, member, NOW_MS, silent } from "./reports.ts";
+
+const CLIENT = { user: "ads", address: "10.0.0.7", program: "load", method: "Put", prefix: "ads/*" };
 
 export { FINDINGS } from "../finding-table.ts";
 export { NOW_MS };
@@ -88,7 +90,31 @@ const REPORTED_PROBLEMS: readonly ((random: FuzzRandom) => Partial<SelfReport>)[
       leakedCertificateBytes: 6e7,
     }),
   (random) => ({
-    greedyClients: [{ excess: random.pick(["reads", "writes", "scans", "calls"] as const), perSecond: 5e7 }],
+    greedyClients: [
+      {
+        excess: random.pick(["reads", "writes", "scans", "calls", "queue"] as const),
+        perSecond: 5e7,
+        ...some(random, { forRoot: CLIENT }),
+      },
+    ],
+  }),
+  (random) => ({
+    limits: {
+      areSet: true,
+      isAuthEnabled: !random.oneIn(4),
+      forRoot: [holding("leases", "ads", random.pick([5000, 9000]), 10_000, { refusedAgoMs: random.pick([-1, 0]) })],
+    },
+    ...some(random, {
+      space: {
+        liveBytes: 95,
+        quotaBytes: 100,
+        historyBytes: 0,
+        historyLimitBytes: 100,
+        compactsForSpace: true,
+        leases: { count: 9000, bytes: 90 },
+        ...some(random, { memoryShare: 0.95 }),
+      },
+    }),
   }),
   (random) => ({ databaseBytes: 95, databaseBytesInUse: random.pick([10, 90]), quotaBytes: random.pick([0, 100]) }),
   (random) => ({

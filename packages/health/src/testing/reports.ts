@@ -1,5 +1,6 @@
 /** Builds fake cluster reports for the tests of findings. */
 import { type Diagnosis, type DiagnosisOptions, diagnose } from "../diagnosis.ts";
+import type { Holding } from "../holdings.ts";
 import type { ClusterReport, ReportedMember, SelfReport } from "../report.ts";
 
 export const NOW_MS = 1_800_000_000_000;
@@ -62,4 +63,18 @@ export function kinds({ findings }: Diagnosis): string[] {
 
 export function titles({ findings }: Diagnosis): string[] {
   return findings.map(({ title }) => title);
+}
+
+/** Returns what a user holds, or for storage a role. */
+export function holding(limit: string, name: string, used: number, max = -1, rest: Partial<Holding> = {}): Holding {
+  return {
+    limit,
+    kind: limit === "storage" ? "role" : "user",
+    name,
+    used,
+    max,
+    refusals: 0,
+    refusedAgoMs: -1,
+    ...rest,
+  };
 }

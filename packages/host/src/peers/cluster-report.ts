@@ -43,7 +43,7 @@ export function sharedReports(sources: ClusterReportSources, clock: Clock): () =
 
 /**
  * Collects a report from every member. A member that takes longer than `limitMs` is reported as unreachable ("silent").
- * The result includes the details that only the root user may see.
+ * The result includes the details that not every user may see.
  */
 export async function collectClusterReport(
   sources: ClusterReportSources,

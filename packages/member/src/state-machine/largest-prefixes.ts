@@ -51,7 +51,8 @@ export class LargestPrefixes {
       if (error !== null) return;
       const { total, parts } = walk.finish();
       this.#scannedAt = now;
-      const live = heaviestOf(parts, "liveBytes", total.liveBytes);
+      // Leases and users count too, so that no key is blamed for what they take.
+      const live = heaviestOf(parts, "liveBytes", Math.max(total.liveBytes, space.usage.liveBytes));
       const history = heaviestOf(parts, "historyBytes", total.historyBytes);
       this.found = { ...(live && { live }), ...(history && { history }) };
     });

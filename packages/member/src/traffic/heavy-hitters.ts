@@ -1,5 +1,5 @@
 /**
- * Detects heavy hitters: clients that overload a member. Detection uses the amount of traffic and never latencies,
+ * Detects heavy hitters: clients that overload a member. Detection uses the amount of traffic and never latencies alone,
  * because a slow disk or one heavy client also makes all other clients' calls slow.
  */
 import { OTHERS, type Usage, type UsageTables, usageIdOf } from "@quorate/api/messages";
@@ -42,8 +42,34 @@ export function heavyHittersIn({ clients, details }: UsageTables, spanMs: number
     }
     return [];
   };
-  return clients
-    .filter(({ address, calls }) => address !== OTHERS && calls >= CALLS_MIN)
-    .flatMap(findingsOf)
-    .slice(0, REPORTED_MAX);
+  const found = clients.filter(({ address, calls }) => address !== OTHERS && calls >= CALLS_MIN).flatMap(findingsOf);
+  return (found.length > 0 ? found : floodersIn(details, seconds)).slice(0, REPORTED_MAX);
+}
+
+/**
+ * A user floods a member if it keeps this many writes in flight on average, and most of all that are. Writes also pile up
+ * behind a stalled disk, but few of them end then, so a flood needs a high rate too. A member sees only part of what a
+ * client has sent, because the rest waits in sockets.
+ */
+const FLOOD = { inFlight: 250, perSecond: 1000, share: 2 / 3 };
+
+/** Sums the clients of each user, because a flood may come from many machines. The time of calls gives those in flight. */
+function floodersIn(details: readonly Usage[], seconds: number): HeavyHitter[] {
+  const writes = details.filter(({ changes }) => changes > 0);
+  const inFlightOf = (rows: readonly Usage[]): number =>
+    rows.reduce((sum, { timeMicros }) => sum + timeMicros, 0) / 1e6 / seconds;
+  const inFlightMin = Math.max(FLOOD.inFlight, FLOOD.share * inFlightOf(writes));
+
+  const named = writes.filter(({ address }) => address !== OTHERS);
+  const byUser = Map.groupBy(named, (row) => (row.user === "" ? usageIdOf(row, "clients") : row.user));
+  return [...byUser.values()].flatMap((rows): HeavyHitter[] => {
+    const inFlight = Math.round(inFlightOf(rows));
+    const perSecond = Math.round(rows.reduce((sum, { calls }) => sum + calls, 0) / seconds);
+    if (inFlight < inFlightMin || perSecond < FLOOD.perSecond) return [];
+
+    const most = rows.reduce((a, b) => (b.calls > a.calls ? b : a));
+    const isOneClient = rows.every((row) => usageIdOf(row, "clients") === usageIdOf(most, "clients"));
+    const { user, address, program, method, prefix } = isOneClient ? most : { ...most, address: "", program: "" };
+    return [{ excess: "queue", perSecond, inFlight, forRoot: { user, address, program, method, prefix } }];
+  });
 }

@@ -120,7 +120,8 @@ export class PeerHandler {
 
     // Members compare their settings, which name no key and no user.
     const { settings, security } = report;
-    return json(200, JSON.stringify({ ...JSON.parse(reportText(report, false)), settings, security }));
+    const redacted = JSON.parse(reportText(report, "none"));
+    return json(200, JSON.stringify({ ...redacted, settings, security, clearance: undefined }));
   }
 
   #database(call: PeerCall): void {

@@ -27,6 +27,7 @@ import { debugRoutesOf } from "../http/debug-routes.ts";
 import { loopbackProbesOf } from "../http/loopback-probes.ts";
 import { Endpoints } from "../http/monitoring-endpoints.ts";
 import { diagnosisMetrics } from "../metrics/diagnosis-metrics.ts";
+import { holdingMetrics } from "../metrics/holding-metrics.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { LeaderClient } from "../peers/leader-client.ts";
 import type { RegistryController } from "../pki/registry-controller.ts";
@@ -119,6 +120,7 @@ export function servicesOf(deps: ServiceDeps): Services {
   };
   const findingLog = new FindingLog(collectReport, { ...platform, log: log.for("diagnosis") });
   metrics.registry.collect(() => diagnosisMetrics(reports.selfReport(), findingLog.findings));
+  metrics.registry.collect(() => holdingMetrics(member));
   const frontEndDeps = (): FrontEndDeps => ({
     methods,
     innerMethods: guarded(gatewayMethods(member, counting)),

@@ -9,7 +9,7 @@
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import { type CallOrigin, certificateUserOf, httpStatusOf, type Services } from "@quorate/gateway";
-import { reportText } from "@quorate/health";
+import { reportText, type SelfReport } from "@quorate/health";
 import { type ClusterReportSources, sharedReports } from "@quorate/host/peers/cluster-report";
 import type { Clock } from "@quorate/platform";
 import type { HttpExchange, HttpHandler } from "@quorate/rpc";
@@ -34,7 +34,8 @@ export function clusterReportHandler(sources: ClusterReportSources, services: Se
       void sharedReport().then((report) => {
         // The console does not need the cluster version, but programs that read this URL may rely on it.
         const versioned = { ...report, clusterVersion: sources.member.state.membership.clusterVersion };
-        exchange.respond(200, JSON_HEADERS, reportText(versioned, own!.isWhole));
+        const { clearance = "root" } = JSON.parse(own!.json) as SelfReport;
+        exchange.respond(200, JSON_HEADERS, reportText(versioned, clearance));
       });
     });
     exchange.owner = { cancelled: () => call.abandon() };

@@ -34,9 +34,9 @@ export const backup: CtlGroup = {
       operands: "[DESTINATION]",
       summary: "Lists backups with their time, revision and size, the newest last",
       description: `Lists backups with their time, revision and size, the newest last. Without DESTINATION it queries the members,
-which requires root if authentication is on. With DESTINATION it lists that directly and needs no cluster; for s3:// it uses
-AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_ENDPOINT_URL, AWS_CA_BUNDLE and
-AWS_S3_ADDRESSING_STYLE, or a profile in ~/.aws, or the role of the pod or the instance.
+which needs a role that may observe the cluster if authentication is on. With DESTINATION it lists that directly and needs no
+cluster; for s3:// it uses AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_ENDPOINT_URL,
+AWS_CA_BUNDLE and AWS_S3_ADDRESSING_STYLE, or a profile in ~/.aws, or the role of the pod or the instance.
 
 ${OVERVIEW}`,
       examples: `quorate backup list

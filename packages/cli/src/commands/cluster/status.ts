@@ -1,13 +1,17 @@
 /** `quorate cluster status`: parses the flags, collects the members' status, and prints it with a diagnosis. */
 
 import {
+  adviseFor,
+  clearanceIn,
   type Diagnosis,
   entriesBehind,
   FILES_GONE,
   type Finding,
   type Health,
+  holdingsIn,
   leaderOf,
   medianOf,
+  namedReportsOf,
   observersOf,
   securityChecksOf,
   sentencesOf,
@@ -33,6 +37,7 @@ import { type Address, addressText, parseAddress } from "../../connection/endpoi
 import { withKubeadmAdvice } from "../../connection/kubeadm/kubeadm-advice.ts";
 import { clusterMismatch, DATA_DIR_FLAG, NAME_ENDPOINTS } from "../../connection/member-on-this-host.ts";
 import { type CommandFormatter, commandFormatterFor } from "../../connection/suggested-commands.ts";
+import { holdingsJson } from "../../session/holdings-table.ts";
 import { trustedCaFindings } from "../../status/ca-validity-check.ts";
 import { outdatedFileFindings, unlistedVoters, usesEndpointsOfClientFile } from "../../status/client-file-endpoints.ts";
 import { restartableMembers } from "../../status/local-restart.ts";
@@ -49,7 +54,7 @@ export const STATUS_COMMAND: Definition = {
   description: `quorate cluster status [flags]
     Show every member of a running cluster, Quorate's or etcd's, diagnose problems, and print the commands that fix them:
     members that are down or lagging, slow disks, certificates that expire within 30 days, clock skew, network latency,
-    alarms, a full database, memory, file descriptors, heavy-hitter clients, backups, observers, the witness.
+    alarms, a full database, memory, file descriptors, heavy-hitter clients, limits, backups, observers, the witness.
     QUOTA USED is how close a member is to rejecting writes. RECLAIMABLE is the space that a defragmentation would free.
     A terminal gets the columns that fit, and a pipe gets all: quorate cluster status | cat`,
   flags: [
@@ -136,7 +141,9 @@ async function run(values: FlagValues): Promise<number> {
       ...(isFromFile && report !== null ? outdatedFileFindings(report, addresses) : []),
       ...trustedCaFindings(trustedCaOf(values, connection), Date.now()),
     ]);
-    const diagnosis = kubeadm ? withKubeadmAdvice(found) : withRestarts(found, await restartableMembers(report));
+    const forRoot = kubeadm ? withKubeadmAdvice(found) : withRestarts(found, await restartableMembers(report));
+    const clearance = report === null ? "root" : clearanceIn(report);
+    const diagnosis = { ...forRoot, findings: forRoot.findings.map((each) => adviseFor(clearance, each)) };
     const { health, findings } = diagnosis;
     const observerIds = report && observersOf(report).map(({ id }) => id);
     const security = !values.isTrue("security") ? undefined : report === null ? [] : securityChecksOf(report);
@@ -240,6 +247,7 @@ function jsonOf(
     unreached: observer.unreached,
     silentMs: observer.silentMs,
   }));
+  const holdings = holdingsIn(namedReportsOf(report?.members ?? []));
   return {
     health,
     clusterId: report?.clusterId ?? null,
@@ -249,6 +257,7 @@ function jsonOf(
     members: members ?? [],
     witness: witnessStatusOf(report?.members ?? []),
     ...(observers.length === 0 ? {} : { observers }),
+    ...(holdings.length === 0 ? {} : { holdings: holdingsJson(holdings) }),
     findings: findings.map((finding) => ({
       kind: finding.kind,
       severity: finding.severity,

@@ -17,6 +17,7 @@ import { CommandError } from "../../command/errors.ts";
 import { stepLines } from "../../command/lines.ts";
 import { withEndpoint } from "../../session/each-endpoint.ts";
 import { counted } from "../../session/output-format.ts";
+import { nullIfUnimplemented, REPORT } from "../../session/own-methods.ts";
 import type { Session } from "../../session/session.ts";
 import { explained } from "../../session/session-command.ts";
 import { type PolledVoter, untilCompacted, type WaitResult } from "../../space/compaction-wait.ts";
@@ -86,9 +87,10 @@ async function planOf(
   sinceMs: number,
 ): Promise<{ text: string; keyCount: number }> {
   const report = await usageByPrefix(session, prefix ?? NO_BYTES, sinceMs);
-  // If the members return no usage report, use UserList to check that the user is root. A user other than root might
-  // delete the keys and then be denied the compaction.
-  if (report === null) await session.call(methods.userList, {});
+  // A user other than root might delete the keys and then be denied the compaction. etcd tells root only by what it
+  // permits, and UserList needs room in the WAL, so it is the second choice.
+  const own = await session.call(REPORT, {}).catch(nullIfUnimplemented);
+  if (own?.isWhole !== true) await session.call(methods.userList, {});
   const history = report === null ? "" : ` (${sizeText(report.usage!.historyBytes)})`;
   const steps = [
     `Compact. That permanently removes ALL history${history} of all keys:\n` +

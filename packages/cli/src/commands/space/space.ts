@@ -4,9 +4,10 @@ import { CONFIRMATION_FLAGS } from "../../command/confirmation.ts";
 import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { bytesOf } from "../../command/input-parsing.ts";
+import { holdingLines, holdingsJson, NEEDS_OBSERVE } from "../../session/holdings-table.ts";
 import type { Session } from "../../session/session.ts";
 import type { CtlCommand } from "../../session/session-command.ts";
-import { usageByPrefix, votersOf } from "../../space/member-usage.ts";
+import { spaceHoldings, usageByPrefix, votersOf } from "../../space/member-usage.ts";
 import { reportJson, reportText, voterText } from "../../space/usage-report.ts";
 import { pastTimeOf } from "../../time/time-arguments.ts";
 import { free } from "./free.ts";
@@ -22,7 +23,9 @@ const DESCRIPTION = `Shows what fills the quota: prefixes by their live bytes, h
 "space free --history" does the same and deletes no key. Both show their plan and ask first, because the compaction removes ALL history
 of all keys: "quorate undelete" cannot recover anything from it afterwards.
 
-With authentication on, this command requires the role root.`;
+A second table shows each role's storage against its limit, and who holds the leases, which count as live bytes too.
+
+With authentication on, "space" needs a role that may observe the cluster, and "space free" the role root.`;
 
 const EXAMPLES = `# What fills the database?
 quorate space
@@ -35,6 +38,8 @@ quorate space free logs/
 
 # Keep all keys, and give up their earlier values
 quorate space free --history`;
+
+const HOLDINGS_MAX = 20;
 
 const FREE_FLAGS = [
   flag("history", "bool", "with free: delete no keys, and free the history alone", "false"),
@@ -62,7 +67,7 @@ export const space: CtlCommand = {
     if (!isFreeing) {
       const misplaced = FREE_FLAGS.find(({ name }) => values.isSet(name));
       if (misplaced !== undefined) throw new UsageError(`--${misplaced.name} is for quorate space free`);
-      return show(session, bytesOf(prefix ?? ""), sinceMs).catch(explainRootOnly);
+      return show(session, bytesOf(prefix ?? ""), sinceMs).catch((error) => showOwnIfDenied(session, error));
     }
     // Reject an empty prefix, because it might come from an unset shell variable.
     if (prefix === "") throw new UsageError("the prefix is empty, which would delete all keys");
@@ -78,8 +83,21 @@ export const space: CtlCommand = {
  * usual hint to grant a key permission would not help.
  */
 function explainRootOnly(error: unknown): never {
-  if (!(error instanceof StoreError) || error.code !== "PERMISSION_DENIED") throw error;
-  throw new CommandError("permission denied: quorate space is for users with the role root");
+  if (!isDenial(error)) throw error;
+  throw new CommandError("permission denied: quorate space free is for users with the role root");
+}
+
+/** Rethrows `error`. A user who may not observe is first shown what it holds itself. */
+async function showOwnIfDenied(session: Session, error: unknown): Promise<never> {
+  if (!isDenial(error)) throw error;
+
+  const lines = session.printer.format === "simple" ? holdingLines(await spaceHoldings(session), HOLDINGS_MAX) : [];
+  for (const line of lines) session.printLine(line);
+  throw new CommandError(`permission denied: seeing the space of all users ${NEEDS_OBSERVE}`);
+}
+
+function isDenial(error: unknown): boolean {
+  return error instanceof StoreError && error.code === "PERMISSION_DENIED";
 }
 
 async function show(session: Session, prefix: Uint8Array, sinceMs: number): Promise<void> {
@@ -90,9 +108,12 @@ async function show(session: Session, prefix: Uint8Array, sinceMs: number): Prom
     const problem = "no reachable member reports usage by prefix: they run etcd";
     throw new CommandError(`${problem}. "quorate space free" works with them all the same`, { code: EXIT.badFeature });
   }
+  const holdings = prefix.length === 0 ? await spaceHoldings(session) : [];
+  const lines = holdingLines(holdings, HOLDINGS_MAX);
   session.print({
-    simple: () => [reportText(report, sinceMs)],
-    json: () => JSON.stringify(reportJson(report)),
+    simple: () => [reportText(report, sinceMs), lines.length === 0 ? "" : `\n${lines.join("\n")}\n`],
+    json: () =>
+      JSON.stringify({ ...reportJson(report), ...(lines.length > 0 && { holdings: holdingsJson(holdings) }) }),
   });
   session.notice('\n"quorate space PREFIX" shows more detail, and "quorate space --help" says how to free space.');
 }

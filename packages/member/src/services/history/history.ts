@@ -66,13 +66,13 @@ function respondVersions(member: MemberView, call: ServerCall, { key, revision, 
 }
 
 /**
- * Responds with the time and author of each of these revisions. Every user may see the timestamps; only root sees the
- * names and addresses of other users.
+ * Responds with the time and author of each of these revisions. Every user may see the timestamps; only one who may
+ * observe sees the names and addresses of other users.
  */
 function respondStamps(member: MemberView, call: ServerCall, revisions: readonly number[]): void {
   const { auth, backend } = member.state;
   const caller = callerOf(call);
-  const seesAll = !auth.isEnabled || auth.authorizeAdmin(caller) === null;
+  const seesAll = auth.authorizeObserving(caller) === null;
   const stamps = backend.revisionMetadata
     .of(revisions)
     .map((stamp) => (seesAll || stamp.user === caller?.user ? stamp : { ...stamp, user: "", address: "" }));

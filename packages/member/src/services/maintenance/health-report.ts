@@ -6,21 +6,24 @@
 
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import {
+  type Clearance,
   type ClusterReport,
   type ConfigurationReport,
   corruptionIn,
+  notableHoldings,
   reportText,
   type SelfReport,
   type WitnessReport,
 } from "@quorate/health";
 import { idText, VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
-import type { Method } from "@quorate/rpc";
+import type { Method, ServerCall } from "@quorate/rpc";
 import { nameHistory } from "../../history-ids.ts";
-import { callerOf } from "../../interceptors/caller-identity.ts";
+import { callerOf, userOf } from "../../interceptors/caller-identity.ts";
 import { headerOf, respond, scheduled, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { observerReportOf } from "../../observer/health-reports.ts";
+import { limitsReportOf } from "./limits-report.ts";
 
 /** The report fields that only the server process knows, such as its certificates and memory use. */
 export type ProcessReport = Partial<SelfReport>;
@@ -48,7 +51,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
     databaseBytes: state.backend.sizeBytes(),
     databaseBytesInUse: state.backend.sizeInUseBytes(),
     quotaBytes: member.upstream === null ? options.quotaBytes : 0,
-    space: { ...member.spaceQuota.usage, forRoot: member.largestPrefixes.found },
+    space: { ...member.spaceQuota.usage, leases: leaseUsageOf(state), forRoot: member.largestPrefixes.found },
     volumes: member.volumes.reports,
     isDefragmenting: counters.defragmentationCount > 0,
     ...(damage === undefined ? {} : { damage }),
@@ -68,9 +71,18 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
     ...(witness === null ? {} : { witness }),
     ...(member.isObserver ? {} : { fitness: member.fitness.report }),
     greedyClients: options.traffic?.heavyHitters ?? [],
+    limits: limitsReportOf(member),
     ...observerReportOf(member),
     ...ofProcess,
   };
+}
+
+/** A lease's row takes at most this much, besides the name of its user. */
+const LEASE_ROW_BYTES_MAX = 128;
+
+/** The database counts its tables together: those of leases, users and members. */
+function leaseUsageOf({ lessor, backend }: MemberView["state"]): { count: number; bytes: number } {
+  return { count: lessor.count, bytes: Math.min(backend.storage.tableBytes(), lessor.count * LEASE_ROW_BYTES_MAX) };
 }
 
 function configurationOf({ backend, confIndex, confState, membership }: MemberView["state"]): ConfigurationReport {
@@ -114,19 +126,29 @@ export function reportMethod(
   collectClusterReport?: CollectClusterReport,
 ): [string, Method] {
   const [path, method] = unary("/quorate.Diagnosis/Report", ReportRequest, (call, { ofCluster }) => {
-    const { auth } = member.state;
-    const isWhole = !auth.isEnabled || auth.authorizeAdmin(callerOf(call)) === null;
+    const clearance = clearanceOf(member, call);
     const respondWithReport = (report: SelfReport | ClusterReport): void =>
       respond(call, ReportResponse, {
         header: headerOf(member),
-        json: reportText(report, isWhole),
-        isWhole,
+        json: reportText(report, clearance),
+        isWhole: clearance === "root",
       });
-    if (!ofCluster || collectClusterReport === undefined) return respondWithReport(selfReportOf(member, ofProcess()));
+    if (!ofCluster || collectClusterReport === undefined) {
+      const report = selfReportOf(member, ofProcess());
+      if (clearance !== "none") return respondWithReport(report);
+
+      const own = notableHoldings(member.userLimits.holdings(userOf(call) ?? ""));
+      return respondWithReport({ ...report, limits: { ...report.limits!, own } });
+    }
     collectClusterReport((report) => {
       respondWithReport(report);
       member.flush();
     });
   });
   return [path, scheduled(member, method)];
+}
+
+function clearanceOf({ state: { auth } }: MemberView, call: ServerCall): Clearance {
+  if (auth.authorizeAdmin(callerOf(call)) === null) return "root";
+  return auth.authorizeObserving(callerOf(call)) === null ? "observe" : "none";
 }

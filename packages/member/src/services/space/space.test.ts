@@ -5,6 +5,8 @@ import {
   CompactionResponse,
   DeleteRangeRequest,
   DeleteRangeResponse,
+  LeaseGrantRequest,
+  LeaseGrantResponse,
   PutRequest,
   PutResponse,
   SpaceByPrefixRequest,
@@ -73,4 +75,16 @@ test("a nearly full member finds its largest prefix, and forgets it when space i
   const { header } = simulated.call("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, logs, DeleteRangeResponse);
   simulated.call("/etcdserverpb.KV/Compact", CompactionRequest, { revision: header!.revision }, CompactionResponse);
   assert.deepEqual(heaviest(), ["", ""]);
+});
+
+test("a member that leases have filled blames no key", async () => {
+  const simulated = await SimulatedMember.serving({ settings: { quotaBytes: 100_000 } });
+  put(simulated, "pay/key");
+  while (simulated.member.spaceQuota.usage.liveBytes < 85_000) {
+    for (let i = 0; i < 50; i++)
+      simulated.call("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { TTL: 6000 }, LeaseGrantResponse);
+    simulated.advance(1000);
+  }
+  simulated.advance(1000);
+  assert.equal(simulated.member.largestPrefixes.found.live, undefined);
 });

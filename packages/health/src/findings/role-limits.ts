@@ -1,0 +1,65 @@
+/**
+ * Findings about the limits of roles: a holder near or at a limit, and limits that are not enforced. All are notes. A team
+ * at its own limit harms nobody else, and a rolling upgrade must be able to go on.
+ */
+import {
+  amountText,
+  type ClusterHolding,
+  type Holding,
+  holderText,
+  holdingsIn,
+  shareText,
+  standingOf,
+} from "../holdings.ts";
+import { checkLimitSupport } from "../limit-support.ts";
+import type { ClusterReport } from "../report.ts";
+import { asWord, type Finding, finding, namedReportsOf } from "./finding.ts";
+import { shortened } from "./observers.ts";
+
+const SERVERS_SHOWN = 3;
+
+export function roleLimitFindings(report: ClusterReport): Finding[] {
+  const holdings = holdingsIn(namedReportsOf(report.members));
+  return [...unenforcedFindings(report), ...holdings.flatMap(holderFindings)];
+}
+
+function holderFindings(holding: ClusterHolding): Finding[] {
+  const standing = standingOf(holding);
+  if (standing === "within") return [];
+
+  const { limit, used, max, at } = holding;
+  const amounts = `${amountText(limit, used)} of ${amountText(limit, max)}${at && ` at ${at}`}`;
+  const ownCommands = [limit === "storage" ? "space" : "top"];
+  if (standing === "near") {
+    const title = `The ${holderText(holding)} uses ${shareText(holding)} of its ${limit} limit: ${amounts}.`;
+    return [finding("limit-near", title, { effect: "At the limit only its own requests are refused.", ownCommands })];
+  }
+
+  const title = `The ${holderText(holding)} is being refused for its ${limit} limit: ${amounts}.`;
+  return [finding("limit-reached", title, { effect: "Other users are not affected.", ownCommands })];
+}
+
+function unenforcedFindings(report: ClusterReport): Finding[] {
+  const limits = report.members.map((member) => member.report?.limits).find((each) => each?.areSet);
+  if (limits === undefined) return [];
+
+  if (!limits.isAuthEnabled) {
+    const title = "Limits or suspensions are set, but authentication is off, so they apply to nobody.";
+    const advice = "Give every program its user, and then turn authentication on.";
+    return [finding("limits-unenforced", title, { advice, commands: ["auth enable"] })];
+  }
+
+  const servers = checkLimitSupport(report).ignoring.map(({ name, release }) => `${shortened(name)} (${release})`);
+  if (servers.length === 0) return [];
+  const more = servers.length > SERVERS_SHOWN ? ` and ${servers.length - SERVERS_SHOWN} more` : "";
+  const title = `Limits and suspensions do not apply to the clients of ${servers.slice(0, SERVERS_SHOWN).join(", ")}${more}.`;
+  return [
+    finding("limits-unenforced", title, { advice: "Upgrade every member and observer to Quorate 2.0.0 or later." }),
+  ];
+}
+
+/** Returns the words of the command that suspends a holder, or undefined if it is no user that can be suspended. */
+export function suspendCommand({ kind, name }: Pick<Holding, "kind" | "name">): string | undefined {
+  if (kind !== "user" || name === "" || name === "root") return undefined;
+  return `access suspend ${name.startsWith("-") ? "USER" : asWord(name, "USER")}`;
+}
