@@ -15,8 +15,15 @@ import {
   type SpaceUsage,
 } from "../space-usage.ts";
 import { fullestOf, volumeRemedy, volumeText } from "./disk-space.ts";
-import { asWord, type Brief, type Finding, finding, type NamedReport, namedReportsOf } from "./finding.ts";
-import { suspendCommand } from "./role-limits.ts";
+import {
+  asWord,
+  type Brief,
+  type Finding,
+  finding,
+  type NamedReport,
+  namedReportsOf,
+  suspendCommand,
+} from "./finding.ts";
 
 const DEFRAGMENT = "defrag --cluster";
 export const DISARM = "alarm disarm";

@@ -113,6 +113,12 @@ export function moveLeaderCommand(leader: ReportedMember, successorId: string): 
   return `move-leader ${successorId} --endpoints=${asWord(leader.clientUrls[0], "URL")}`;
 }
 
+/** Returns the words of the command that suspends a holder, or undefined if it is no user that can be suspended. */
+export function suspendCommand({ kind, name }: { readonly kind: string; readonly name: string }): string | undefined {
+  if (kind !== "user" || name === "" || name === "root") return undefined;
+  return `access suspend ${name.startsWith("-") ? "USER" : asWord(name, "USER")}`;
+}
+
 type Named = Pick<ReportedMember, "id" | "name">;
 
 /** Returns a member's name for a command, or its ID if the name is not one shell word, looks like a flag, or is not unique. */

@@ -3,8 +3,7 @@
  * (member/src/traffic/heavy-hitters.ts).
  */
 import type { HeavyHitter, ReportedMember } from "../report.ts";
-import { type Finding, finding, namedReportsOf, RECENT_LOAD } from "./finding.ts";
-import { suspendCommand } from "./role-limits.ts";
+import { type Finding, finding, namedReportsOf, RECENT_LOAD, suspendCommand } from "./finding.ts";
 
 /**
  * Two pieces of message text for each way in which a client can overload a member. `does` describes what the client

@@ -2,18 +2,10 @@
  * Findings about the limits of roles: a holder near or at a limit, and limits that are not enforced. All are notes. A team
  * at its own limit harms nobody else, and a rolling upgrade must be able to go on.
  */
-import {
-  amountText,
-  type ClusterHolding,
-  type Holding,
-  holderText,
-  holdingsIn,
-  shareText,
-  standingOf,
-} from "../holdings.ts";
+import { amountText, type ClusterHolding, holderText, holdingsIn, shareText, standingOf } from "../holdings.ts";
 import { checkLimitSupport } from "../limit-support.ts";
 import type { ClusterReport } from "../report.ts";
-import { asWord, type Finding, finding, namedReportsOf } from "./finding.ts";
+import { type Finding, finding, namedReportsOf } from "./finding.ts";
 import { shortened } from "./observers.ts";
 
 const SERVERS_SHOWN = 3;
@@ -56,10 +48,4 @@ function unenforcedFindings(report: ClusterReport): Finding[] {
   return [
     finding("limits-unenforced", title, { advice: "Upgrade every member and observer to Quorate 2.0.0 or later." }),
   ];
-}
-
-/** Returns the words of the command that suspends a holder, or undefined if it is no user that can be suspended. */
-export function suspendCommand({ kind, name }: Pick<Holding, "kind" | "name">): string | undefined {
-  if (kind !== "user" || name === "" || name === "root") return undefined;
-  return `access suspend ${name.startsWith("-") ? "USER" : asWord(name, "USER")}`;
 }
