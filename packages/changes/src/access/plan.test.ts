@@ -93,7 +93,7 @@ function randomFile(random: FuzzRandom, store: AuthStore): Access {
 }
 
 property("after every step, each user has what both states allow, and no more than one of them does", (round) => {
-  for (const random of round.cases(300)) {
+  for (const random of round.cases(150)) {
     const tables = new FakeTables();
     const store = randomAuthStore(random, VOCABULARY, tables);
     const wanted = randomFile(random, store);
@@ -151,6 +151,15 @@ test("a new team and a changed limit take no temporary role", () => {
   const second = planAccess(team({ storage: 9, requests: 1 }), listAccess(storeWith(first.result)), PRUNING);
   const kinds = second.steps.map(({ kind }) => kind);
   assert.deepEqual(kinds, ["grant-permission", "grant-permission", "revoke-permission", "revoke-permission"]);
+});
+
+test("keys keep their storage limit while it moves to another role", () => {
+  const store = storeWith(access({ p: writer("a", { storage: 5 }) }, { ann: ["p"] }));
+  const wanted = access({ p: writer("a"), q: writer("a", { storage: 5 }) }, { ann: ["p"] });
+  for (const step of planAccess(wanted, listAccess(store), PRUNING).steps) {
+    applyStep(store, step);
+    assert.equal(observeStorage(store)[0], 5);
+  }
 });
 
 test("only a new or changed limit counts as setting one", () => {

@@ -172,6 +172,8 @@ function* storageHolders({ before, shrunk, after }: Stages): Generator<Role> {
     const keys = writableKeys(old);
     const revoked = keys.filter((range) => !includesRanges(writableKeys(kept), [range]));
     const isRaised = storageMax(after.get(name)!) > storage;
+    if (!isRaised && revoked.length === 0) continue;
+
     const isTakenOver = limited.some(([other, role]) => {
       const released = isRaised && other !== name ? keys : revoked;
       return intersectRanges(released, writableKeys(role)).length > 0;

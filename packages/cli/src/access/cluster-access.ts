@@ -23,8 +23,11 @@ export async function readClusterAccess(cluster: Cluster): Promise<ClusterAccess
   for (let count = 0; count < READINGS_MAX; count++) {
     const { enabled, authRevision } = await cluster.call(methods.authStatus, {});
     const stored = await listAll(cluster).catch(nullIfDeleted);
-    const isConsistent = stored !== null && (await readAuthRevision(cluster)) === authRevision;
-    if (isConsistent) return { ...stored, isAuthEnabled: enabled, authRevision };
+    if ((await readAuthRevision(cluster)) !== authRevision) continue;
+
+    if (stored === null)
+      throw new CommandError("a user or role is listed, but cannot be read: its name may not be UTF-8");
+    return { ...stored, isAuthEnabled: enabled, authRevision };
   }
   throw new CommandError("somebody else keeps changing users or roles, so they could not be read");
 }

@@ -1,10 +1,9 @@
 /** Asks the members whether a limit or a suspension would have any effect. */
 import { methods } from "@quorate/client/cluster";
-import { TlsDialer } from "@quorate/client/machine";
 import { checkLimitSupport } from "@quorate/health";
 import { nullOnError } from "@quorate/platform";
 import { CommandError } from "../command/errors.ts";
-import { STATUS_TIMEOUTS } from "../connection/connection-options.ts";
+import { STATUS_TIMEOUTS, tlsFromOptions } from "../connection/connection-options.ts";
 import { type Credentials, parseAddress } from "../connection/endpoint-client.ts";
 import { displayText } from "../session/output-format.ts";
 import type { Session } from "../session/session.ts";
@@ -56,10 +55,9 @@ async function collectReport(session: Session): Promise<StatusReport | null> {
   }
   if (addresses.length === 0) return null;
 
-  const dialer = new TlsDialer(tls ?? {});
   const credentials: Credentials = {
     user: user !== null && "name" in user ? user : undefined,
-    tls: { connect: (to) => dialer.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) },
+    tls: tlsFromOptions(tls ?? {}),
   };
   const token = user !== null && "token" in user ? ([["token", user.token]] as const) : undefined;
   const { report } = await collectStatus({ addresses, credentials, session: token, relays: true, ...STATUS_TIMEOUTS });

@@ -269,7 +269,12 @@ export function clientFileCredentials(values: FlagValues, allowExpired = false):
   const source = clientFileOf(values);
   if (source === null) return null;
 
-  const dialler = new TlsDialer(asUsage(() => source.tls(givenTlsOptions(values), allowExpired)));
+  return tlsFromOptions(asUsage(() => source.tls(givenTlsOptions(values), allowExpired)));
+}
+
+/** Connects as the client library does with these options. */
+export function tlsFromOptions(options: TlsOptions): Credentials["tls"] {
+  const dialler = new TlsDialer(options);
   return {
     tls: { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) },
     fileEndpoints: source.file.endpoints,

@@ -24,10 +24,10 @@ import { CompactedError, StoreError, TimeoutError, UnavailableError } from "@quo
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { RangeReader } from "@quorate/client/range-reader";
 import { RpcError } from "@quorate/rpc";
-import { CommandError, EXIT } from "../command/errors.ts";
+import { CommandError } from "../command/errors.ts";
 import type { KeyRange } from "../command/input-parsing.ts";
 import { withFlagNames } from "../session/connection-options.ts";
-import { Output } from "../session/output-format.ts";
+import { type Output, outputOfSession } from "../session/output-format.ts";
 import { nullIfUnimplemented, ownMethod } from "../session/own-methods.ts";
 import type { Session } from "../session/session.ts";
 import { errorKindOf } from "../session/session-command.ts";
@@ -207,12 +207,7 @@ export async function withHistoryReader(
   const from = session.values.isSet("from") ? session.values.text("from") : "";
   const hasBackups = from !== "" && from !== "none";
   const cluster = await session.connect(undefined, hasBackups ? (isOnlyShown ? 0 : REFUSED_MS) : undefined);
-  const { printer } = session;
-  const output = new Output(session.io, printer.format === "json");
-  if (!["simple", "json", "yaml"].includes(printer.format)) {
-    const cause = new Error("--write-out takes simple, json, yaml here");
-    throw new CommandError(`${printer.format} not supported as output format`, { code: EXIT.badFeature, cause });
-  }
+  const output = outputOfSession(session);
   if (isOnlyShown && hasBackups && statSync(from, { throwIfNoEntry: false })?.isFile()) return work(null, output);
   try {
     await cluster.call(methods.range, { ...range, countOnly: true });

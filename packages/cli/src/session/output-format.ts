@@ -6,8 +6,9 @@ import { checkMemory } from "@quorate/host/system/memory-check";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { columnWidths, tableLines } from "@quorate/platform/table";
 import { printable } from "@quorate/platform/terminal-text";
+import { CommandError, EXIT } from "../command/errors.ts";
 import { losslessText, quoted } from "../command/go-formatting.ts";
-import type { CommandIo } from "./session.ts";
+import type { CommandIo, Session } from "./session.ts";
 
 /**
  * Formats a key or value as a single token: unchanged, or quoted and escaped if it contains spaces, control characters
@@ -167,6 +168,15 @@ export class Output {
     if (this.#isProgressShown) this.#io.progress.write("\r\x1b[K");
     this.#isProgressShown = false;
   }
+}
+
+/** Returns the output for --write-out. Call only after `connect`. Throws CommandError for etcdctl's other formats. */
+export function outputOfSession({ io, printer }: Session): Output {
+  if (!["simple", "json", "yaml"].includes(printer.format)) {
+    const hint = "--write-out takes simple, json, yaml here";
+    throw new CommandError(`${printer.format} not supported as output format`, { code: EXIT.badFeature, hint });
+  }
+  return new Output(io, printer.format === "json");
 }
 
 /** Escapes the cells, and formats them as left-aligned columns of any width. */

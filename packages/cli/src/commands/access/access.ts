@@ -9,7 +9,7 @@ import { CONFIRMATION_FLAGS, checkPlanFlags, exitCodeFlag } from "../../command/
 import { UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { explainReadError, inputError, openInput } from "../../desired-state/input-file.ts";
-import { Output } from "../../session/output-format.ts";
+import { Output, outputOfSession } from "../../session/output-format.ts";
 import { type CtlCommand, type CtlGroup, onlyOperand } from "../../session/session-command.ts";
 
 const APPLY_USAGE = "access apply takes one file, as in: quorate access apply access.yaml";
@@ -23,6 +23,9 @@ no passwords.`,
   examples: "quorate access export > access.yaml",
   async run(session, operands) {
     if (operands.length > 0) throw new UsageError("access export takes no arguments, and prints to standard output");
+    // Only the typed flag counts, so that a leftover ETCDCTL_WRITE_OUT changes no file in git.
+    if (!["simple", "yaml"].includes(session.values.text("write-out")))
+      throw new UsageError("access export prints only YAML");
 
     const stored = await readClusterAccess(await session.connect());
     const output = new Output(session.io, false);
@@ -81,8 +84,7 @@ quorate access apply access.yaml --prune --dry-run --exit-code   # has anything 
     }
 
     await session.connect();
-    const output = new Output(session.io, session.printer.format === "json");
-    await applyAccess({ session, output, wanted, prunes });
+    await applyAccess({ session, output: outputOfSession(session), wanted, prunes });
   },
 };
 
