@@ -22,6 +22,7 @@ test("the holder of a client file reaches every member for a limit, and cannot l
     new AccessCommand(`${NETWORK}.2:2379`, `--client-file=${join(directory, `${name}.pem`)}`);
 
   const limited = await as("admin").apply(FILE.replace("[pay/]", "[pay/], limits: { leases: 5 }"));
+  assert.equal(limited.code, 0, limited.stderr);
   assert.match(limited.stdout, /\+ leases 5\n\nPlan .*\nApplied 1 change\.\n$/);
 
   const demoted = await as("admin").apply(FILE.replace("admin: [root]", "admin: []"));

@@ -58,6 +58,7 @@ async function collectReport(session: Session): Promise<StatusReport | null> {
   const credentials: Credentials = {
     user: user !== null && "name" in user ? user : undefined,
     tls: tlsFromOptions(tls ?? {}),
+    fileEndpoints: session.clientFile?.file.endpoints ?? [],
   };
   const token = user !== null && "token" in user ? ([["token", user.token]] as const) : undefined;
   const { report } = await collectStatus({ addresses, credentials, session: token, relays: true, ...STATUS_TIMEOUTS });

@@ -269,16 +269,14 @@ export function clientFileCredentials(values: FlagValues, allowExpired = false):
   const source = clientFileOf(values);
   if (source === null) return null;
 
-  return tlsFromOptions(asUsage(() => source.tls(givenTlsOptions(values), allowExpired)));
+  const tls = tlsFromOptions(asUsage(() => source.tls(givenTlsOptions(values), allowExpired)));
+  return { tls, fileEndpoints: source.file.endpoints };
 }
 
 /** Connects as the client library does with these options. */
 export function tlsFromOptions(options: TlsOptions): Credentials["tls"] {
   const dialler = new TlsDialer(options);
-  return {
-    tls: { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) },
-    fileEndpoints: source.file.endpoints,
-  };
+  return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
 }
 
 function givenTlsOptions(values: FlagValues): TlsOptions {

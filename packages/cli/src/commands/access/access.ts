@@ -91,8 +91,8 @@ quorate access apply access.yaml --prune --dry-run --exit-code   # has anything 
 const suspendCommand: CtlCommand = {
   name: "suspend",
   operands: "<user>",
-  summary: "Refuses everything that a user asks, until it is resumed",
-  description: `Refuses every request of a user, and ends its watches. Its leases expire, because it cannot renew them. It keeps its
+  summary: "Denies a user's requests until it is resumed",
+  description: `Denies the requests of a user, and ends its watches. Its leases expire, because it cannot renew them. It keeps its
 roles, password and client files, so "quorate access resume" takes it back. "quorate access apply" never does.`,
   async run(session, operands) {
     const user = onlyOperand(operands, "access suspend takes one user");
