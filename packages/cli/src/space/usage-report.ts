@@ -17,8 +17,8 @@ type Figures = Pick<PrefixSpace, (typeof FIGURES)[number]>;
  */
 const SHOWN_SHARE = 0.02;
 const ROWS_MAX = 24;
-/** The member list and a few users take less than this. */
-const TABLES_BYTES_MIN = 16 * 1024;
+/** An empty store with a few users takes less than this. */
+const TABLES_BYTES_MIN = 64 * 1024;
 const HEADINGS = ["LIVE", "HISTORY", "GROWTH", "WRITTEN", "KEYS"];
 
 /** Formats the whole report. `requestedMs` is the time from which the user wanted growth to be measured. */
