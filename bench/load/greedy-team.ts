@@ -10,13 +10,13 @@ import { ClosedLoop } from "./closed-loop.ts";
 import { LoadConnection } from "./connection.ts";
 import { type Call, noiseOf, PATHS, putCall } from "./requests.ts";
 
-export type Greed = keyof typeof GREEDS;
+export type Greed = "storage" | "leases" | "watches" | "puts";
 
 const WATCHES = 20_000;
 const [greed, token, ...portTexts] = process.argv.slice(2) as [Greed, string, ...string[]];
 const ports = portTexts.map(Number);
 
-const GREEDS = {
+const GREEDS: Record<Greed, () => Promise<void>> = {
   storage: () => keepInFlight(12, puts(10_000, Number.POSITIVE_INFINITY)),
   leases: () =>
     keepInFlight(99, () => ({ path: PATHS.leaseGrant, message: LeaseGrantRequest.encode({ TTL: 86_400 }) })),

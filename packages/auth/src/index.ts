@@ -10,4 +10,4 @@ export { SimpleTokens, type SimpleTokensOptions } from "./simple-tokens.ts";
 export type { Listing } from "./sorted-name-map.ts";
 export type { Identity, Login, Resolved, Tokens } from "./tokens.ts";
 export { NoTokens } from "./tokens.ts";
-export type { UserTerms } from "./user-terms.ts";
+export { BARRED_TERMS, type UserTerms } from "./user-terms.ts";

@@ -7,6 +7,8 @@ export interface UserTerms {
   readonly standing: "administrator" | "ordinary" | "barred";
   /** The limits on its requests, watches and leases. Storage is limited by key, and not by user. */
   readonly limits: Omit<Limits, "storage">;
+  /** True if it may write some key. */
+  readonly mayWrite: boolean;
   /** True if one of its roles has a limit. */
   readonly hasOwnLimits: boolean;
 }
@@ -18,15 +20,30 @@ export interface UserTerms {
 const WITHOUT_WRITES: Limits = { leases: 100 };
 const WITHOUT_ROLES: Limits = { ...WITHOUT_WRITES, requests: 100 };
 
-export const ADMINISTRATOR_TERMS: UserTerms = { standing: "administrator", limits: {}, hasOwnLimits: false };
-export const BARRED_TERMS: UserTerms = { standing: "barred", limits: WITHOUT_ROLES, hasOwnLimits: false };
+export const ADMINISTRATOR_TERMS: UserTerms = {
+  standing: "administrator",
+  limits: {},
+  mayWrite: true,
+  hasOwnLimits: false,
+};
+export const BARRED_TERMS: UserTerms = {
+  standing: "barred",
+  limits: WITHOUT_ROLES,
+  mayWrite: false,
+  hasOwnLimits: false,
+};
 
 /** Returns the terms of a user with these roles, none of which is root. */
 export function termsUnder(roles: readonly Role[]): UserTerms {
   if (roles.some(({ name }) => name === SUSPENDED_ROLE)) return BARRED_TERMS;
-  if (roles.length === 0) return { standing: "ordinary", limits: WITHOUT_ROLES, hasOwnLimits: false };
+  if (roles.length === 0) return { ...BARRED_TERMS, standing: "ordinary" };
 
   const { limits } = combineRoleSettings(roles.map(({ settings }) => settings));
-  const defaults = roles.some(({ mayWrite }) => mayWrite) ? {} : WITHOUT_WRITES;
-  return { standing: "ordinary", limits: { ...defaults, ...limits }, hasOwnLimits: Object.keys(limits).length > 0 };
+  const mayWrite = roles.some((role) => role.mayWrite);
+  return {
+    standing: "ordinary",
+    limits: mayWrite ? limits : { ...WITHOUT_WRITES, ...limits },
+    mayWrite,
+    hasOwnLimits: Object.keys(limits).length > 0,
+  };
 }

@@ -271,6 +271,11 @@ export class Lessor {
     return this.#leases.has(id);
   }
 
+  /** Returns the name under which a lease counts in {@link holders}; null if it or its holder is unknown. */
+  holderOf(id: bigint): string | null {
+    return this.#leases.get(id)?.holder?.name ?? null;
+  }
+
   /**
    * Attaches a copy of the key to a lease. An unknown lease is ignored: only a previously corrupted key record can
    * refer to an unknown lease.

@@ -39,7 +39,7 @@ export function listHoldings(sources: HoldingSources, user: string | null, nowMs
     ];
     // The few requests of a user without a role, such as a member's own certificate, would only distract.
     const isShown = ({ limit, used, max, refusals }: Holding): boolean =>
-      refusals > 0 || (account.hasOwnLimits && max >= 0) || (used > 0 && limit !== "requests");
+      refusals > 0 || (account.terms.hasOwnLimits && max >= 0) || (used > 0 && limit !== "requests");
     rows.push(...own.filter(isShown));
   }
   if (user === null) rows.push(...addressRows("watches", hub.holders), ...addressRows("leases", lessor.holders));

@@ -1,4 +1,4 @@
-import type { AuthStore, UserTerms } from "@quorate/auth";
+import { type AuthStore, BARRED_TERMS, type UserTerms } from "@quorate/auth";
 import { holderName } from "@quorate/platform";
 import { Allowance } from "./allowance.ts";
 import { RecentRate, RequestBucket } from "./rates.ts";
@@ -14,8 +14,7 @@ export class UserAccount {
   /** The requests that were admitted. They are counted only while they are limited. */
   readonly admitted: RecentRate = new RecentRate();
   readonly refused: RecentRate = new RecentRate();
-  standing: UserTerms["standing"] = "barred";
-  hasOwnLimits = false;
+  terms: UserTerms = BARRED_TERMS;
   /** Null if the user's requests are not limited. */
   bucket: RequestBucket | null = null;
   #authRevision = -1;
@@ -34,10 +33,10 @@ export class UserAccount {
   }
 
   update(auth: AuthStore, nowMs: number): void {
-    const { standing, limits, hasOwnLimits } = auth.termsOf(this.name);
     this.#authRevision = auth.revision;
-    this.standing = standing;
-    this.hasOwnLimits = hasOwnLimits;
+    this.terms = auth.termsOf(this.name);
+
+    const { limits } = this.terms;
     this.requests.setMax(limits.requests);
     this.watches.setMax(limits.watches);
     this.leases.setMax(limits.leases);

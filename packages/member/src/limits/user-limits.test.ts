@@ -242,6 +242,16 @@ test("a user who loses its role gains nothing by it", async () => {
   assert.deepEqual(count(times(150, () => ads.grant())), { ok: 100, leases: 50 });
 });
 
+test("a user who may only observe can revoke its own leases, and no other", async () => {
+  const { users, as, pay, outcomes } = await shared();
+  users.addRole("oncall", [setting("observe")]);
+  users.add("ann");
+  users.grant("ann", "oncall");
+  outcomes(pay.grant(7), as("ann").grant(8));
+
+  assert.deepEqual(outcomes(as("ann").revoke(7), as("ann").revoke(8)), [DENIED, "ok"]);
+});
+
 test("the lowest limit of a user's roles applies, and none to an administrator", async () => {
   const { users, ads, count } = await shared("leases=3");
   users.addRole("strict", [setting("limit:leases=1")]);

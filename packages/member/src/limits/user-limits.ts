@@ -60,7 +60,7 @@ export class UserLimits {
 
   /** True if the call's user is suspended, or does not exist. */
   isBarred(call: LimitedCall): boolean {
-    return this.#accountOf(call)?.standing === "barred";
+    return this.#accountOf(call)?.terms.standing === "barred";
   }
 
   /**
@@ -72,7 +72,7 @@ export class UserLimits {
     if (account === null || account.bucket === null) return true;
 
     const nowMs = this.#clock.monotonicMs();
-    if (needsUser && account.standing === "barred") this.#refuse(call, account, ERRORS.PermissionDenied);
+    if (needsUser && account.terms.standing === "barred") this.#refuse(call, account, ERRORS.PermissionDenied);
     else if (!account.bucket.take(nowMs)) this.#refuse(call, account, account.requests.refuse(nowMs));
     else {
       account.admitted.add(nowMs);
@@ -129,6 +129,18 @@ export class UserLimits {
   }
 
   /**
+   * False if the call's user may write no key, and the lease is another's. By etcd's rule alone, such a user could revoke
+   * any lease that has no keys yet.
+   */
+  mayRevoke(call: ServerCall, id: bigint): boolean {
+    const account = this.#accountOf(call);
+    if (account === null || account.terms.mayWrite) return true;
+
+    const holder = this.#state.lessor.holderOf(id);
+    return holder === null || holder === account.holder;
+  }
+
+  /**
    * Returns the reason for which the call's user may not have another watcher, or null. Creating one does not count as a
    * request, because a client that has lost its member creates all of its watchers at once.
    */
@@ -164,7 +176,7 @@ export class UserLimits {
     if (user === null) return null;
 
     const account = this.#updated(this.#accounts.get(user) ?? this.#open(user));
-    return account.standing === "administrator" ? null : account;
+    return account.terms.standing === "administrator" ? null : account;
   }
 
   #updated(account: UserAccount): UserAccount {

@@ -84,7 +84,7 @@ function needsOf(operation: KvOperation): Need[] {
 function leaseCallOf(rng: Prng): UserCall {
   const grant = call("LeaseGrant", { ID: LEASE, TTL: 5 });
   const list = call("LeaseTimeToLive", { ID: LEASE, keys: true }, { access: "read", lease: LEASE });
-  const revoke = call("LeaseRevoke", { ID: LEASE }, { access: "write", lease: LEASE });
+  const revoke = { ...call("LeaseRevoke", { ID: LEASE }, { access: "write", lease: LEASE }), isForWriters: true };
   return rng.pick([grant, grant, list, list, revoke]);
 }
 

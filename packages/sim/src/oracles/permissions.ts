@@ -4,7 +4,7 @@
  * the response would have produced it.
  */
 
-import { ERRORS, type ErrorKind, RaftOp } from "@quorate/api";
+import { ERRORS, type ErrorKind, PermissionType, RaftOp } from "@quorate/api";
 import { Checker } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -38,6 +38,8 @@ export interface AccessDemand {
    * stale.
    */
   readonly isLocal: boolean;
+  /** True if a user who may write no key may be denied the call, whatever else it needs. Default: false. */
+  readonly isForWriters?: boolean;
 }
 
 export interface Attempt extends AccessDemand {
@@ -111,7 +113,9 @@ export class Permissions extends Checker<Cluster> {
     // Skip a member that is in the middle of applying a Raft entry. Applying a role deletion can take several
     // event-loop turns. The deletion takes effect in the first turn, but this checker is notified only after the last.
     const isUpToDate = !at.member.consensus.isApplyBlocked;
-    if (error === ERRORS.PermissionDenied.message && isUpToDate && !verdicts.includes(false)) {
+    const mayBeDenied =
+      verdicts.includes(false) || (attempt.isForWriters === true && states.some((state) => !mayWriteAny(state, login)));
+    if (error === ERRORS.PermissionDenied.message && isUpToDate && !mayBeDenied) {
       this.fail("nothing is denied that every state between call and response allows", detail);
     }
     if (error === ERRORS.InvalidAuthToken.message && login !== null && this.#mustKnow(at, login, sentMs)) {
@@ -225,6 +229,11 @@ export class Permissions extends Checker<Cluster> {
     if (own !== expected)
       this.fail("users and roles are the model's", `${name} has ${own} after entry ${index}, expected ${expected}`);
   }
+}
+
+function mayWriteAny({ users, roles }: AuthState, login: Login | null): boolean {
+  const grants = users.get(login?.user ?? "")?.roles.flatMap((role) => roles.get(role) ?? []) ?? [];
+  return grants.some(({ permType }) => permType !== PermissionType.READ);
 }
 
 function isValid({ users }: AuthState, login: Login): boolean {

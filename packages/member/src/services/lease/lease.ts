@@ -47,6 +47,8 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
       member.proposals.charge(call, LEASE_CHARGE_BYTES, claims);
     }),
     unary("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, (call, request) => {
+      if (!member.userLimits.mayRevoke(call, request.ID)) return failWith(call, "PermissionDenied");
+
       const keyCount = member.state.lessor.keyCount(request.ID);
       proposeFor(member, call, RaftOp.LeaseRevoke, LeaseRevokeRequest, request, () => {
         member.options.traffic?.charge(call, "changes", keyCount);
