@@ -473,6 +473,24 @@ test("a rejected token is renewed once for all calls", async () => {
   assert.equal(calls.filter((name) => name === "Authenticate").length, 2);
 });
 
+test("a write outlasts a long series of changes to users, but not a token that is never accepted", async () => {
+  const setup = setUp({ urls: [A], user: { name: "root", password: "x" } });
+  const { answers } = setup.first;
+  answers.set("Authenticate", { token: "t" }).set("Put", {});
+  assert.ok(await serving(setup));
+
+  let changesLeft = 12;
+  answers.set("Put", () => (changesLeft-- > 0 ? "AuthOldRevision" : {}));
+  const overtaken = call(setup);
+  await setup.platform.passes(1000);
+  assert.ok(overtaken.value !== undefined, String(overtaken.error));
+
+  answers.set("Put", "InvalidAuthToken");
+  const refused = call(setup);
+  await setup.platform.settles();
+  assert.match(String(refused.error), /invalid auth token/);
+});
+
 test("a stream whose token is rejected fails with a retryable error, and the next stream has a new token", async () => {
   const setup = setUp({ urls: [A], user: { name: "root", password: "x" } });
   const { answers } = setup.first;

@@ -206,7 +206,11 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     if (decision.leaves) this.#members.leave(member, error);
     const mayRepeat = decision.isTransient && (!this.#method.isWrite || decision.isNotApplied);
     const needsUser = decision.needsToken && !this.#credentials.canRetryWithNewToken(error, this.#metadata);
-    if (!mayRepeat || needsUser || (decision.needsToken && ++this.#tokensRefused > TOKEN_RETRIES_MAX)) {
+    if (decision.needsToken) this.#tokensRefused++;
+    const keepsRefusingTokens = decision.needsToken && this.#tokensRefused > TOKEN_RETRIES_MAX;
+    // Any number of changes to users may overtake a call, as during `quorate access apply`. They say nothing about its token.
+    const isTokenHopeless = keepsRefusingTokens && kindOf(error) !== "AuthOldRevision";
+    if (!mayRepeat || needsUser || isTokenHopeless) {
       const failure = toStoreError(error, member.endpoint.url, this.#method.isWrite);
       this.#fail(withDeniedRequest(failure, this.#method, this.#message));
       return;
@@ -215,7 +219,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     if (decision.needsToken) this.#members.tokenRefused(this.#metadata);
     const { clock, timers } = this.#members.platform;
     if (clock.monotonicMs() >= this.#deadlineMs) this.#late();
-    else if (decision.leaves || decision.needsToken) this.#next();
+    else if (decision.leaves || (decision.needsToken && !keepsRefusingTokens)) this.#next();
     else this.#waitTimer = timers.after(RETRY_MS, () => this.#next());
   }
 
@@ -253,10 +257,7 @@ export function repeatable<Request extends object, Response extends object>(
   return { ...method, isWrite: false };
 }
 
-/**
- * The maximum number of retries with a new auth token. Each change to users invalidates all tokens, and programs may
- * make several changes in a row.
- */
+/** The maximum number of immediate retries with a new auth token. */
 const TOKEN_RETRIES_MAX = 5;
 /** The delay before a retry on the same member, after a transient rejection. */
 const RETRY_MS = 50;
