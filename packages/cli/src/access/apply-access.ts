@@ -5,7 +5,7 @@
  *     current ─┴─▶ plan ─▶ can the members enforce it? ─▶ diff ─▶ question ─▶ the steps, one by one ─▶ compare again
  */
 import { type Access, type AccessPlan, AccessRefusal, planAccess, ROOT, type Step } from "@quorate/changes/access";
-import type { Cluster } from "@quorate/client/cluster";
+import { type Cluster, pause } from "@quorate/client/cluster";
 import { printable } from "@quorate/platform/terminal-text";
 import { confirmPlan } from "../command/confirmation.ts";
 import { CommandError, EXIT } from "../command/errors.ts";
@@ -26,6 +26,9 @@ export interface AccessTask {
 
 const LIMITS: Measure = { noun: "limits", alternative: "leave the limits out" };
 const UNCHECKED: Enforcement = { notes: [], quotaBytes: Infinity };
+/** Each step makes signed tokens old, and fails the writes that it overtakes. A long plan pauses to let their retries through. */
+const BURST_MS = 1000;
+const PAUSE_MS = 250;
 const RESUME_HINT = "A rerun finishes it.";
 const RERUN_HINT = "a rerun shows a new plan, which may overwrite what was changed since";
 
@@ -100,7 +103,14 @@ function summarize(counts: Counts, endpoints: string): string {
 /** A step is sent only when the one before it is known to be applied, because their order is what makes them safe. */
 async function runSteps(cluster: Cluster, steps: readonly Step[], output: Output): Promise<void> {
   using stop = stopSignal({ memory: output.memory });
+  const { clock, timers } = cluster.platform;
+  let burstEndMs = clock.monotonicMs() + BURST_MS;
   for (const [doneCount, step] of steps.entries()) {
+    if (clock.monotonicMs() > burstEndMs) {
+      await pause(timers, PAUSE_MS);
+      burstEndMs = clock.monotonicMs() + BURST_MS;
+    }
+
     const state = (): string => `made ${doneCount.toLocaleString("en-US")} of ${counted(steps.length, "step")}`;
     if (stop.aborted) {
       output.notice(`Stopped: ${state()}. ${RESUME_HINT}`);
