@@ -25,22 +25,32 @@ const QUOTA_BYTES = 100_000_000;
 const ADS_LIMITS: Limits = { storage: 25_000_000, requests: 2000, watches: 10_000, leases: 5000 };
 const UNREACHED_LIMITS: Limits = { storage: 1e12, requests: 1e9, watches: 1e9, leases: 1e9 };
 const PUTS_PER_SECOND = 500;
-const WARMUP_MS = 8000;
+const WARMUP_MS = 5000;
+/** The first seconds of `ads`, in which it uses the burst that its limit allows, count only for the longest put. */
+const ONSET_MS = 2000;
 const MEASURE_MS = 10_000;
 
-const GREEDS: Readonly<Record<Greed, string>> = {
-  storage: "fills the store",
-  leases: "has lost its role and grants leases",
-  watches: "opens 20,000 watches",
-  puts: "keeps 2,000 puts in flight",
-};
+interface Excess {
+  readonly what: string;
+  readonly greed: Greed;
+  /** The members that `ads` calls. Its limit on requests holds at each. */
+  readonly memberCount: number;
+}
+
+const EXCESSES: readonly Excess[] = [
+  { what: "fills the store", greed: "storage", memberCount: 3 },
+  { what: "has lost its role and grants leases", greed: "leases", memberCount: 3 },
+  { what: "opens 20,000 watches", greed: "watches", memberCount: 1 },
+  { what: "keeps 2,000 puts in flight at one member", greed: "puts", memberCount: 1 },
+  { what: "keeps 2,000 puts in flight at all three", greed: "puts", memberCount: 3 },
+];
 
 const part = process.argv[2];
 if (part !== "cost") {
-  for (const [greed, what] of Object.entries(GREEDS) as [Greed, string][]) {
-    const name = `a team's p99 while another ${what}`;
+  for (const excess of EXCESSES) {
+    const name = `a team's p99 while another ${excess.what}`;
     await compare({ name, least: 0.5, better: "lower" }, (kind) =>
-      MeasuredCluster.with(kind, (cluster) => measureNeighbor(cluster, greed), { quotaBytes: QUOTA_BYTES }),
+      MeasuredCluster.with(kind, (cluster) => measureNeighbor(cluster, excess), { quotaBytes: QUOTA_BYTES }),
     );
   }
 }
@@ -55,8 +65,8 @@ if (part !== "teams") {
   }
 }
 
-/** Measures the puts of `pay` alone, and then from the moment at which `ads` has begun. */
-async function measureNeighbor({ members }: MeasuredCluster, greed: Greed): Promise<Measurement> {
+/** Measures the puts of `pay` alone, and then beside `ads`. */
+async function measureNeighbor({ members }: MeasuredCluster, { greed, memberCount }: Excess): Promise<Measurement> {
   const ports = members.map(({ port }) => port);
   const port = ports[0]!;
   const ads = Buffer.from("ads/");
@@ -72,28 +82,32 @@ async function measureNeighbor({ members }: MeasuredCluster, greed: Greed): Prom
   const load = new OpenLoop(ports, PUTS_PER_SECOND, { token: payToken });
   try {
     await sleep(WARMUP_MS);
-    const alone = await latencyOf(load);
+    const alone = await latencyOf(load, MEASURE_MS);
 
-    const args = [join(import.meta.dirname, "load/greedy-team.ts"), greed, adsToken, ...ports.map(String)];
+    const args = [
+      join(import.meta.dirname, "load/greedy-team.ts"),
+      greed,
+      adsToken,
+      ...ports.slice(0, memberCount).map(String),
+    ];
     using team = new RunningCommand(process.execPath, args);
     await team.line();
-    const beside = await latencyOf(load);
+    const onset = await latencyOf(load, ONSET_MS);
+    const beside = await latencyOf(load, MEASURE_MS);
 
-    const details = {
-      "% of its p99 alone": Math.round((100 * beside.p99Ms) / alone.p99Ms),
-      "puts failed": load.failed,
-    };
-    return { value: beside.p99Ms, unit: " ms", details };
+    const percent = Math.round((100 * beside.p99Ms) / alone.p99Ms);
+    const details = { "% of its p99 alone": percent, "puts failed": load.failed };
+    return { value: beside.p99Ms, unit: " ms", longestMs: Math.max(onset.longestMs, beside.longestMs), details };
   } finally {
     load.stop();
   }
 }
 
-async function latencyOf(load: OpenLoop): Promise<{ p99Ms: number }> {
+async function latencyOf(load: OpenLoop, durationMs: number): Promise<{ p99Ms: number; longestMs: number }> {
   load.forget();
-  await sleep(MEASURE_MS);
+  await sleep(durationMs);
   const sorted = Float64Array.from(load.acknowledged, ({ begunMs, atMs }) => atMs - begunMs).sort();
-  return { p99Ms: sorted[Math.floor(0.99 * sorted.length)] ?? Number.NaN };
+  return { p99Ms: sorted[Math.floor(0.99 * sorted.length)] ?? 0, longestMs: sorted.at(-1) ?? 0 };
 }
 
 async function measureCost(server: MeasuredServer, what: "put" | "range", limits: Limits): Promise<Measurement> {

@@ -3,9 +3,9 @@
  * hears of a refusal, and the member would spend the other users' time on refusing. The more refusals a user has had
  * recently, the longer the span over which the next are spread:
  *
- *     40 a second or fewer   at once
- *     400 a second           within 0.1 s
- *     4,000 a second         within 1 s, the longest; and always within the time that the call may wait
+ *     200 a second or fewer   at once
+ *     400 a second            within 0.1 s
+ *     4,000 a second          within 1 s, the longest; and always within the time that the call may wait
  */
 import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
@@ -18,8 +18,8 @@ export interface Refusal {
 
 const SPAN_MS_PER_RECENT_REFUSAL = 0.25;
 const SPAN_MS_MAX = 1000;
-/** The refusals that are due within one slot share a timer and a write to each socket. */
-const SLOT_MS = 10;
+/** The refusals of one slot share a timer and a write, and the requests that follow them a batch (bench/limits.ts). */
+const SLOT_MS = 50;
 /** Beyond this many waiting calls, which may have been canceled long ago, refusals are sent at once. */
 const WAITING_MAX = 16_384;
 

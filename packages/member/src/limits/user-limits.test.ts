@@ -192,7 +192,7 @@ test("a flood of refusals is spread over a second, within each call's time, and 
   const { simulated, ads } = await shared("requests=0");
   const calls = times(6000, () => ads.put("ads/k"));
   const answered = (): number => calls.filter(({ isOpen }) => !isOpen).length;
-  assert.equal(answered(), 40);
+  assert.equal(answered(), 200);
 
   const hasty = ads.newCall("/etcdserverpb.KV/Put");
   hasty.deadlineMs = simulated.platform.monotonicMs() + 300;
