@@ -130,6 +130,15 @@ describe("quorate access", () => {
     assert.doesNotMatch(denied.stdout + denied.stderr + limited.stdout + limited.stderr, /rerun|take it back/);
   });
 
+  it("says that two roles with storage limits on the same keys can stop each other", async () => {
+    const roles = {
+      all: { write: [""], limits: { storage: "1MB" } },
+      one: { write: ["one/"], limits: { storage: "1MB" } },
+    };
+    const { stdout } = await access.apply(JSON.stringify({ roles }), "--dry-run");
+    assert.match(stdout, /^Role all shares keys with .*one.*\. When one reaches/m);
+  });
+
   it("sets a limit while a member is down, and says that it could not ask it", async () => {
     await cluster.members[2]!.stop();
     const stdout = await apply(FILE.replace("10kB", "3TB"));

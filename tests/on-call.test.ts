@@ -91,7 +91,10 @@ describe("a cluster of three teams", { timeout: 600_000 }, () => {
     await assert.rejects(pay.put("pay/more", "x".repeat(2000)), /over the storage limit/);
 
     const status = await succeeds("ann", "cluster status");
-    assert.match(status, /^Note: The role pay is being refused for its storage limit: 9\S* kB of 10\S* kB\./m);
+    assert.match(
+      status,
+      /^Note: The role pay has reached its storage limit within the last minute, and is at 9\S* kB of 10\S* kB\./m,
+    );
     assert.match(status, /^ {2}.* space --endpoints/m);
     assert.match(await succeeds("ann", "space"), /^role pay +storage +9\S* kB +10\S* kB +90 %$/m);
     assert.match(await succeeds("ann", "top"), /^role pay +storage .* 90 % +1$/m);
@@ -205,6 +208,14 @@ describe("a cluster of three teams", { timeout: 600_000 }, () => {
     const space = await succeeds("ann", "space");
     assert.match(space, /of that in leases, users and metadata$/m);
     assert.match(space, /^user ads +leases +[\d,]+ /m);
+  });
+
+  it("shows a suspension to whoever may observe, and to that user", async () => {
+    await succeeds("root", "access suspend ads");
+    for (const user of ["ann", "ads"]) {
+      assert.match((await as(user, "cluster status")).stdout, /^Note: The user ads is suspended\./m);
+    }
+    assert.doesNotMatch((await as("pay", "cluster status")).stdout, /is suspended/);
   });
 });
 

@@ -47,6 +47,23 @@ describe("a user whose role has only pay/", async () => {
     assert.match((await exec("ads/cron")).stderr, /permission denied\nthe request would .*"ads\/cron\//);
   });
 
+  test("does not run a periodic job again after an import, with an old record of it or with none", async () => {
+    await using pay = connectAs("pay");
+    let runCount = 0;
+    const run = () => recipes.oncePer(pay, "pay/git/billing", "1d", () => void runCount++);
+    await run();
+    await pay.put("pay/git/color", "red");
+
+    for (const input of ["color: blue\n", "color: blue\n__billing: { last-run: old }\n"]) {
+      const args = `import pay/git/ - --prune --yes --endpoints=${server.endpoint} --user=pay:secret`.split(" ");
+      const { code, stdout, stderr } = await runQuorate(args, { input });
+      assert.equal(code, 0, stderr);
+      assert.match(stdout + stderr, /Left alone as the state of a queue, counter or periodic job: 1 key\./);
+      await run();
+    }
+    assert.equal(runCount, 1);
+  });
+
   test("finds no state of a nested recipe among the waiters, candidates or members of its parent", async () => {
     await using pay = connectAs("pay");
     await recipes.oncePer(pay, "pay/backup/db", "1d", () => {});

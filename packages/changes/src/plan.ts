@@ -8,11 +8,14 @@ import { type Compare, TXN_OPERATIONS } from "./store.ts";
 import { type Change, guardOf, requestBytesOf, type Target } from "./transaction.ts";
 import { writeChanges } from "./writer.ts";
 
-/** An "extra" key is not in the desired state, and is kept because nothing is pruned. */
-export type PlannedAction = Exclude<Action, "conflict"> | "extra";
+/**
+ * An "extra" key is not in the desired state, and is kept because nothing is pruned. A "spared" one would be changed or
+ * deleted, but for {@link PlanOptions.spares}.
+ */
+export type PlannedAction = Exclude<Action, "conflict"> | "extra" | "spared";
 
 /** The actions whose keys are listed. "replaced" has the old versions of the keys in "update". */
-export type ListName = Exclude<PlannedAction, "same" | "extra"> | "replaced";
+export type ListName = Exclude<PlannedAction, "same" | "extra" | "spared"> | "replaced";
 
 /** Holds changes in the order in which they are added, and may be iterated again and again. */
 export interface ChangeList extends Iterable<Change> {
@@ -26,6 +29,8 @@ export interface PlanOptions {
   readonly revision: number;
   /** If true, the keys that are not desired are deleted. */
   readonly prunes: boolean;
+  /** True for an existing key that must stay as it is. Default: none. */
+  readonly spares?: ((key: Uint8Array) => boolean) | undefined;
   /** Returns an empty list. One that spills into a file bounds the plan's memory. */
   newList(): ChangeList;
   /** Sees each key before it is planned, and may throw to refuse the plan. An absent side is undefined. */
@@ -44,6 +49,7 @@ export class Plan {
     delete: 0,
     same: 0,
     extra: 0,
+    spared: 0,
     leased: 0,
     blocked: 0,
   };
@@ -128,16 +134,23 @@ export class Plan {
     for (const list of this.#lists.values()) list.close();
   }
 
-  #add(desired: Version | undefined, current: Version | undefined): void {
-    const action = desired === undefined && !this.#options.prunes ? "extra" : actionOf(desired, current);
+  #actionFor(desired: Version | undefined, current: Version | undefined): PlannedAction {
+    const { prunes, spares } = this.#options;
+    const action = desired === undefined && !prunes ? "extra" : actionOf(desired, current);
     assert(action !== "conflict", "a desired state replaces whatever the prefix has");
 
+    const replaces = action === "update" || action === "delete";
+    return replaces && spares?.(current!.key) === true ? "spared" : action;
+  }
+
+  #add(desired: Version | undefined, current: Version | undefined): void {
+    const action = this.#actionFor(desired, current);
     this.counts[action]++;
     if (current !== undefined) this.storedBytes += KEY_OVERHEAD_BYTES + current.key.length + current.value.length;
     if (action === "same" && this.unchangedKeys.length < TXN_OPERATIONS) {
       this.unchangedKeys.push(guardOf({ key: new Uint8Array(current!.key), modRevision: current!.modRevision }));
     }
-    if (action === "same" || action === "extra") return;
+    if (action === "same" || action === "extra" || action === "spared") return;
 
     const { key, value } = (desired ?? current)!;
     this.#append(action, { key, value, lease: 0n, createRevision: 0, modRevision: current?.modRevision ?? 0 });

@@ -149,6 +149,8 @@ export const FINDINGS = {
   "limit-near": [["note"], "Have its programs use less, or raise the limit."],
   /** A user or role was refused for a limit within the last minute. */
   "limit-reached": [["note"], "Have its programs use less, or raise the limit."],
+  /** A user is suspended. */
+  suspended: [["note"], 'When its programs may run again, end that with "quorate access resume USER".'],
   /** Limits or suspensions are set, but authentication is off, or a member or observer is etcd or older than 2.0.0. */
   "limits-unenforced": [["note"], "Turn authentication on, or upgrade that member."],
 

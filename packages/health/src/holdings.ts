@@ -22,6 +22,8 @@ export interface LimitsReport {
   readonly forRoot?: readonly Holding[];
   /** The reader's own holdings, if it may not observe. */
   readonly own?: readonly Holding[];
+  /** The first few suspended users; or, for a reader who may not observe, itself if it is one. */
+  readonly suspended?: { readonly forRoot?: readonly string[]; readonly own?: readonly string[] };
 }
 
 /** One holding across the members. `used` is that of the member where it is largest, because limits apply at each. */
@@ -110,7 +112,7 @@ export function largestHolder(
 }
 
 /** Returns printable text such as "user ann", "role pay" or "address 10.0.0.7". */
-export function holderText({ kind, name }: Holding): string {
+export function holderText({ kind, name }: Pick<Holding, "kind" | "name">): string {
   if (kind === "unknown") return "unknown clients";
 
   // The console shows this too, and cannot load the terminal's escaping.

@@ -19,7 +19,7 @@ export interface Holding {
   readonly max: number;
   /** The requests that this member has refused for this limit since its start. */
   readonly refusals: number;
-  /** The time since the last of them; -1 if there was none. */
+  /** The time since the last of them; -1 if there was none since the limit last changed. */
   readonly refusedAgoMs: number;
 }
 export const Holding: MessageType<Holding> = message("quorate.Holding", {

@@ -23,6 +23,7 @@ export {
 export {
   compareRanges,
   FIRST_KEY,
+  intersectRanges,
   type KeyRange,
   keyFromBytes,
   keyToBytes,
@@ -31,4 +32,4 @@ export {
   singleKeyRange,
 } from "./key-ranges.ts";
 export { type AccessPlan, AccessRefusal, type Difference, planAccess } from "./plan.ts";
-export type { Step } from "./steps.ts";
+export { type Step, writableKeys } from "./steps.ts";

@@ -198,7 +198,8 @@ function nameTemporaryRoles(roles: readonly (Role | null)[], stored: StoredAcces
   return names;
 }
 
-function writableKeys({ grants }: Role): KeyRange[] {
+/** Returns the ascending ranges that a role may write. */
+export function writableKeys({ grants }: Role): KeyRange[] {
   return mergeRanges(grants.filter(({ mayWrite }) => mayWrite));
 }
 

@@ -4,10 +4,12 @@ import {
   type AccessPlan,
   type AccessRefusal,
   type Difference,
+  intersectRanges,
   keyToBytes,
   type Role,
   type StoredAccess,
   suspendedUsers,
+  writableKeys,
 } from "@quorate/changes/access";
 import { sizeText } from "@quorate/platform/formats";
 import { printable } from "@quorate/platform/terminal-text";
@@ -74,7 +76,7 @@ function entryLines({ kind, name, action, removed, added }: Entry): string[] {
 
 /** Returns sentences about what the diff does not show, or what its author may not have meant. */
 export function planNotes(plan: AccessPlan, quotaBytes: number): string[] {
-  const notes = plan.roles.flatMap(roleNotes);
+  const notes = [...plan.roles.flatMap(roleNotes), ...sharedStorageNotes(plan)];
 
   const roles = [...plan.result.roles.values()];
   const storageBytes = roles.reduce((sum, { limits }) => sum + (limits.storage ?? 0), 0);
@@ -94,6 +96,25 @@ export function planNotes(plan: AccessPlan, quotaBytes: number): string[] {
   if (plan.leftovers.length > 0)
     notes.push("Another apply was interrupted, or still runs. Its temporary roles are deleted.");
   return notes;
+}
+
+/** A storage limit closes its keys to every writer, so two limited roles that share keys can stop each other. */
+function sharedStorageNotes({ roles: changed, result }: AccessPlan): string[] {
+  const changedNames = new Set(changed.map(({ name }) => name));
+  const limited = [...result.roles]
+    .filter(([, { limits }]) => limits.storage !== undefined)
+    .map(([name, role]) => ({ name, keys: writableKeys(role) }));
+
+  return limited.flatMap(({ name, keys }, i) => {
+    const sharing = limited
+      .slice(i + 1)
+      .filter((other) => changedNames.has(name) || changedNames.has(other.name))
+      .filter((other) => intersectRanges(keys, other.keys).length > 0);
+    if (sharing.length === 0) return [];
+
+    const others = listSome(sharing.map((other) => displayText(other.name)));
+    return `Role ${displayText(name)} shares keys with ${others}. When one reaches its storage limit, nobody can add to its keys. Give that limit only to the keys' owner.`;
+  });
 }
 
 function roleNotes({ name, before, after }: Difference<Role>): string[] {

@@ -46,6 +46,8 @@ export interface Reconciliation {
   /** Returns the desired keys in ascending order. May be called again. */
   desired(): Iterable<Version>;
   readonly prunes: boolean;
+  /** True for the keys of the recipes' state, if those that exist are to be left alone. */
+  readonly spares?: (key: Uint8Array) => boolean;
   /** Throws CommandError if the plan shows that the desired state is a mistake. */
   checkPlan?(plan: Plan): void;
   /** Printable sentences that say where the desired state comes from. */
@@ -106,11 +108,12 @@ function planNow(task: Reconciliation): Promise<Plan> {
   return retryIfCompacted(task.output, async () => compareAt(task, (await task.reader.header()).revision));
 }
 
-function compareAt({ reader, desired, prunes, output }: Reconciliation, revision: number): Promise<Plan> {
+function compareAt({ reader, desired, prunes, spares, output }: Reconciliation, revision: number): Promise<Plan> {
   const count = output.counter("comparing");
   return Plan.of(desired(), reader.keysAt(revision), {
     revision,
     prunes,
+    spares,
     newList: () => new ExternalSorter(byKeyAndRevision),
     inspect(wanted, current) {
       refuseKubernetesObject(wanted);
@@ -145,6 +148,8 @@ function showPlan(task: Reconciliation, plan: Plan, isAtomic: boolean): void {
 
   const lines = [...notes, ...task.doubts.map((doubt) => `Doubtful: ${doubt}.`)];
   if (counts.extra > 0) lines.push(`Not in the input, and kept without --prune: ${counted(counts.extra)}.`);
+  if (counts.spared > 0)
+    lines.push(`Left alone as the state of a queue, counter or periodic job: ${counted(counts.spared)}.`);
   if (prunes && isOpenEnded(prefix)) lines.push(`The prefix also matches longer names than ${displayText(prefix)}.`);
 
   const where = `${placeText(prefix)} at ${printable(values.text("endpoints"))}`;

@@ -63,11 +63,13 @@ function addressesOf(endpoints: string | readonly string[]): string[] {
   return readEndpoints(endpoints).map(({ host, port, path }) => path ?? `${host}:${port}`);
 }
 
+const AT_LOOPBACK = /^https?:\/\/(127\.[\d.]+|\[::1\]|localhost):/;
+
 /**
- * Returns `url` with https if the client file lists it so. A member at a loopback address advertises plaintext, where the
- * file's holder would be nobody.
+ * Returns `url` with https if it and the client file are of a cluster at loopback addresses. Such a member advertises
+ * plaintext, where the file's holder would be nobody.
  */
 export function asInClientFile(url: string, fileEndpoints: readonly string[] = []): string {
-  const secure = url.replace(/^http:/, "https:");
-  return fileEndpoints.includes(secure) ? secure : url;
+  const isSecureLoopback = (endpoint: string): boolean => endpoint.startsWith("https:") && AT_LOOPBACK.test(endpoint);
+  return AT_LOOPBACK.test(url) && fileEndpoints.some(isSecureLoopback) ? url.replace(/^http:/, "https:") : url;
 }

@@ -19,7 +19,7 @@ import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { HOLD_OPTIONS, Hold, type HoldOptions, prefixOf, takeTurn } from "./lock-holder.ts";
-import { isStateKey } from "./state-prefixes.ts";
+import { isStateKey } from "./state-keys.ts";
 import {
   isTransient,
   LEASE_AND_CODEC_OPTIONS,

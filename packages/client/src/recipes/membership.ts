@@ -13,7 +13,7 @@ import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { showGetters } from "../visible-fields.ts";
 import { Registration } from "./registration.ts";
-import { isStateKey } from "./state-prefixes.ts";
+import { isStateKey } from "./state-keys.ts";
 import {
   LEASE_AND_CODEC_OPTIONS,
   pause,

@@ -18,13 +18,6 @@ import { Store } from "../store.ts";
 /** Matches what precedes and follows a place within a word. Bytes beyond ASCII count as letters. */
 const WITHIN_WORD = /^[a-z\d\x80-\xff]{2}$/i;
 const LAST_PART = /[^/]*\/*$/;
-/** Matches the end of every key that a counter, a periodic job or a queue keeps as state. */
-const STATE_KEY = /(?:^|\/)__[^/]*\/+(?:last$|last-run$|taken\/|held\/|waiting\/)/;
-
-/** True if a key, given without the prefix of a lock, election or group, is the state of a recipe with a nested name. */
-export function isStateKey(belowPrefix: string): boolean {
-  return STATE_KEY.test(belowPrefix);
-}
 
 /** The prefixes that may hold the state of one recipe, each as the `Place` that the recipe makes of its namespace. */
 export class StatePrefixes<Place> {

@@ -24,7 +24,7 @@ import { type CallOptions, limitsOf, upToDate } from "../keys/options.ts";
 import { checkOnRead, type Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import type { Condition } from "../txn/operation.ts";
-import { isStateKey } from "./state-prefixes.ts";
+import { isStateKey } from "./state-keys.ts";
 import { pause, untilChanged, withRetries, withWaitLimits } from "./timeouts-and-retries.ts";
 
 export interface WaitQueueOptions extends CallOptions {

@@ -79,7 +79,7 @@ test("browsers get no basic auth challenge, but other clients do", () => {
 test("a permission error suggests a grant command that removes no existing permission", () => {
   const hintFor = (method: string, target: string): string | undefined =>
     problemOf(ERRORS.PermissionDenied, new KeyRequest(new FakeExchange(method, target))).hint;
-  const grant = "root can grant it: quorate ctl role grant-permission ROLE";
+  const grant = "unless the user is suspended, root can grant it: quorate ctl role grant-permission ROLE";
   assert.equal(hintFor("GET", "/kv/a"), `${grant} read KEY`);
   assert.equal(hintFor("PUT", "/kv/a"), `${grant} readwrite KEY`);
   assert.equal(hintFor("GET", "/kv/a?list"), `${grant} read --prefix KEY`);

@@ -157,7 +157,7 @@ function deniedTo(keyRequest: KeyRequest): Problem {
   }
   // Suggest readwrite, not write: a grant replaces the role's existing permission for the key.
   const granted = `${change === null ? "read" : "readwrite"} ${isMany ? "--prefix " : ""}KEY`;
-  const hint = `root can grant it: quorate ctl role grant-permission ROLE ${granted}`;
+  const hint = `unless the user is suspended, root can grant it: quorate ctl role grant-permission ROLE ${granted}`;
   return { status: 403, error: `${name} may not ${action} ${what}`, hint };
 }
 

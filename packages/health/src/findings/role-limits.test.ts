@@ -15,10 +15,16 @@ test("a team near or at its own limit gets one note, and the cluster stays healt
     holding("watches", "big", 20_000),
   );
   assert.deepEqual(titles(seen), [
-    "The user ads is being refused for its requests limit: 2,000/s of 2,000/s at m1.",
+    "The user ads has reached its requests limit within the last minute, and is at 2,000/s of 2,000/s at m1.",
     "The role pay uses 90 % of its storage limit: 450 MB of 500 MB.",
   ]);
   assert.equal(seen.health, "healthy");
+});
+
+test("a suspended user gets one note", () => {
+  const limits = { areSet: true, isAuthEnabled: true, suspended: { forRoot: ["ads"] } };
+  const seen = diagnoseMembers([1, 2, 3].map((n) => member(n, { limits })));
+  assert.deepEqual([titles(seen), seen.health], [["The user ads is suspended."], "healthy"]);
 });
 
 test("limits are reported as unenforced without authentication, and beside a member that ignores them", () => {

@@ -1,5 +1,5 @@
 /**
- * Findings about the limits of roles: a holder near or at a limit, and limits that are not enforced. All are notes. A team
+ * Findings about the limits of roles: a holder near or at a limit, a suspension, and limits that are not enforced. All are notes. A team
  * at its own limit harms nobody else, and a rolling upgrade must be able to go on.
  */
 import { amountText, type ClusterHolding, holderText, holdingsIn, shareText, standingOf } from "../holdings.ts";
@@ -12,7 +12,7 @@ const SERVERS_SHOWN = 3;
 
 export function roleLimitFindings(report: ClusterReport): Finding[] {
   const holdings = holdingsIn(namedReportsOf(report.members));
-  return [...unenforcedFindings(report), ...holdings.flatMap(holderFindings)];
+  return [...unenforcedFindings(report), ...suspensionFindings(report), ...holdings.flatMap(holderFindings)];
 }
 
 function holderFindings(holding: ClusterHolding): Finding[] {
@@ -22,13 +22,29 @@ function holderFindings(holding: ClusterHolding): Finding[] {
   const { limit, used, max, at } = holding;
   const amounts = `${amountText(limit, used)} of ${amountText(limit, max)}${at && ` at ${at}`}`;
   const ownCommands = [limit === "storage" ? "space" : "top"];
+  const isStorage = limit === "storage";
   if (standing === "near") {
     const title = `The ${holderText(holding)} uses ${shareText(holding)} of its ${limit} limit: ${amounts}.`;
-    return [finding("limit-near", title, { effect: "At the limit only its own requests are refused.", ownCommands })];
+    const effect = isStorage
+      ? "At the limit, nobody can add to its keys."
+      : "At the limit only its own requests are refused.";
+    return [finding("limit-near", title, { effect, ownCommands })];
   }
 
-  const title = `The ${holderText(holding)} is being refused for its ${limit} limit: ${amounts}.`;
-  return [finding("limit-reached", title, { effect: "Other users are not affected.", ownCommands })];
+  const title = `The ${holderText(holding)} has reached its ${limit} limit within the last minute, and is at ${amounts}.`;
+  const effect = isStorage
+    ? "Puts to its keys were refused, whoever sent them."
+    : "Only its own requests were refused.";
+  return [finding("limit-reached", title, { effect, ownCommands })];
+}
+
+function suspensionFindings(report: ClusterReport): Finding[] {
+  const all = report.members.map((member) => member.report?.limits?.suspended);
+  const users = [...new Set(all.flatMap((each) => each?.forRoot ?? each?.own ?? []))];
+  return users.map((user) => {
+    const effect = "Its requests are denied, and its leases expire.";
+    return finding("suspended", `The ${holderText({ kind: "user", name: user })} is suspended.`, { effect });
+  });
 }
 
 function unenforcedFindings(report: ClusterReport): Finding[] {

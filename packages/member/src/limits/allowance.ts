@@ -25,9 +25,12 @@ export class Allowance {
     return this.#max;
   }
 
-  setMax(max: number | undefined): void {
-    this.#max = max ?? Number.POSITIVE_INFINITY;
+  setMax(max: number = Number.POSITIVE_INFINITY): void {
+    if (max === this.#max) return;
+
+    this.#max = max;
     this.#refusal = null;
+    this.#refusedMs = null;
   }
 
   /** Counts a refusal, and returns its error. */

@@ -25,7 +25,12 @@ export interface LimitedRole {
   readonly allowance: Allowance;
   /** The positions of its segments. */
   readonly segments: number[];
+  /** The fewest bytes that it was seen to use; Infinity before that. */
+  leastBytes: number;
 }
+
+/** The share of its limit that a role may use for a txn that also deletes. */
+const MOVING_SHARE = 1.1;
 
 const NO_ROLES: readonly LimitedRole[] = [];
 
@@ -75,6 +80,16 @@ export class RoleStorage {
     return bytes;
   }
 
+  /**
+   * Returns the bytes up to which a txn that also deletes may fill a role. Taking a job from a queue moves it to another
+   * key, and a team that is full of jobs must be able to work them off. So must one that was over its limit from the start.
+   */
+  movingBytesMax(role: LimitedRole): number {
+    const usedBytes = this.usedBytes(role);
+    if (!this.#counting.isDue) role.leastBytes = Math.min(role.leastBytes, usedBytes);
+    return MOVING_SHARE * Math.max(role.allowance.max, Math.min(role.leastBytes, usedBytes));
+  }
+
   stop(): void {
     this.#counting.stop();
   }
@@ -83,7 +98,7 @@ export class RoleStorage {
     const limited = roles.map((role): LimitedRole => {
       const allowance = this.#roles.get(role.name)?.allowance ?? new Allowance("storage", "role", role.name);
       allowance.setMax(role.settings.limits.storage);
-      return { role, allowance, segments: [] };
+      return { role, allowance, segments: [], leastBytes: Number.POSITIVE_INFINITY };
     });
     const segments = cutIntoSegments(limited);
     for (const [position, segment] of segments.entries()) {

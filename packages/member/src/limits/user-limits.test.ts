@@ -146,6 +146,20 @@ test("a txn that also deletes may exceed the storage limit by a tenth, so that a
   assert.deepEqual(outcomes(move("ads/none", "ads/a"), move("ads/none", "ads/b")), ["ok", "storage"]);
 });
 
+test("a role that is far over its limit can move keys too, and grows by no more than a tenth that way", async () => {
+  const { ads, root, count, outcomes } = await shared("storage=1000");
+  count(times(20, (i) => root.put(`ads/${i}`, 1000)));
+  const add = (key: string): FakeCall => {
+    const requestPut = { key: bytes(key), value: Buffer.alloc(1000) };
+    return ads.txn({ success: [{ requestDeleteRange: { key: bytes("ads/none") } }, { requestPut }] });
+  };
+
+  assert.deepEqual(
+    times(4, (i) => outcomes(add(`ads/${"abcd"[i]}`))[0]),
+    ["ok", "ok", "storage", "storage"],
+  );
+});
+
 test("a storage limit holds for whoever writes under the role's prefixes, and nobody else can use it up", async () => {
   const { users, as, ads, pay, outcomes } = await shared("storage=1500");
   assert.deepEqual(outcomes(pay.put("ads/1", 1000), pay.put("ads/2", 9000), ads.put("ads/3", 1000)), [

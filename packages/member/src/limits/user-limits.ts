@@ -33,13 +33,10 @@ import { type LimitedRole, RoleStorage } from "./role-storage.ts";
 import { UserAccount } from "./user-account.ts";
 
 type LimitedState = Pick<StateMachine, "auth" | "hub" | "lessor" | "store">;
+/** A txn that also deletes is "moving". */
+type WriteKind = "adding" | "moving";
 type LimitedCall = Pick<ServerCall, "isCleanup" | "state">;
 
-/**
- * A txn that also deletes may use this share of a storage limit. Taking a job from a queue moves it to another key, and a
- * team that has filled its limit with jobs must be able to work them off.
- */
-const MOVING_SHARE = 1.1;
 /** The accounts of users that do not exist are dropped when there are more accounts than this. */
 const ACCOUNTS_BEFORE_PRUNING = 1024;
 
@@ -90,7 +87,7 @@ export class UserLimits {
 
     const { buffer, keyStart, keyEnd, lease } = put;
     const valueBytes = put.valueEnd - put.valueStart;
-    return this.#claimStorage(call, account, [{ buffer, keyStart, keyEnd, valueBytes, lease }], 1);
+    return this.#claimStorage(call, account, [{ buffer, keyStart, keyEnd, valueBytes, lease }], "adding");
   }
 
   /** Like {@link claimPut}, for a txn that has puts. Those of both branches count. */
@@ -101,18 +98,18 @@ export class UserLimits {
     if (!this.#hasStorageLimits()) return NO_CLAIMS;
 
     const puts: PutSize[] = [];
-    let share = 1;
+    let kind: WriteKind = "adding";
     walkOps(txn, {
       put: ({ key, value, lease }) => {
         puts.push({ buffer: key, keyStart: 0, keyEnd: key.length, valueBytes: value.length, lease });
         return true;
       },
       deleteRange: () => {
-        share = MOVING_SHARE;
+        kind = "moving";
         return true;
       },
     });
-    return this.#claimStorage(call, account, puts, share);
+    return this.#claimStorage(call, account, puts, kind);
   }
 
   /** Like {@link claimPut}, for the grant of a lease. */
@@ -213,8 +210,7 @@ export class UserLimits {
     return this.#storage.roles.size > 0;
   }
 
-  /** The puts may fill each storage limit up to `share`. */
-  #claimStorage(call: ServerCall, account: UserAccount, puts: readonly PutSize[], share: number): Claim[] | null {
+  #claimStorage(call: ServerCall, account: UserAccount, puts: readonly PutSize[], kind: WriteKind): Claim[] | null {
     const { auth, store } = this.#state;
     const caller = { user: account.name, revision: null };
     const growth = new Map<LimitedRole, number>();
@@ -230,7 +226,8 @@ export class UserLimits {
     const claims: Claim[] = [];
     for (const [role, amount] of growth) {
       const { allowance } = role;
-      if (this.#storage.usedBytes(role) + allowance.pending + amount > share * allowance.max) {
+      const maxBytes = kind === "moving" ? this.#storage.movingBytesMax(role) : allowance.max;
+      if (this.#storage.usedBytes(role) + allowance.pending + amount > maxBytes) {
         this.#refuse(call, account, allowance.refuse(this.#clock.monotonicMs()));
         return null;
       }

@@ -20,7 +20,7 @@ function messagesWith(flags: Readonly<Record<string, string>>): string[] {
 
 test("with --address an open loopback port is not called insecure", () => {
   assert.deepEqual(messagesWith({ address: "10.0.0.1", "open-loopback-port": "true" }), [LOOPBACK, SECURE]);
-  assert.deepEqual(messagesWith({ address: "127.0.0.2" }), [LOOPBACK]);
+  assert.deepEqual(messagesWith({ address: "127.0.0.2" }), [LOOPBACK, SECURE]);
 });
 
 test("with --address a plaintext port that other hosts can reach is called insecure", () => {

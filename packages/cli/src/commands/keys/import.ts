@@ -1,5 +1,8 @@
 /** `quorate import PREFIX FILE`: makes a file (file-state.ts) the desired state (reconcile.ts). */
+
 import type { Plan } from "@quorate/changes";
+import { isStateKey } from "@quorate/client/state-keys";
+import { latin1Text } from "@quorate/platform/bytes";
 import { checkPlanFlags } from "../../command/confirmation.ts";
 import { CommandError, EXIT } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
@@ -67,6 +70,8 @@ quorate export staging/ | quorate import production/ --yes`,
       const desire = {
         desired: () => file.keys(),
         prunes,
+        // An old or missing record would make a periodic job run again, and a queue lose the jobs that are being worked on.
+        spares: (key: Uint8Array) => isStateKey(latin1Text(key)),
         notes: file.notes,
         doubts: [],
         resumeHint: "A rerun finishes it.",

@@ -10,7 +10,6 @@ import {
   type ClusterReport,
   type ConfigurationReport,
   corruptionIn,
-  notableHoldings,
   reportText,
   type SelfReport,
   type WitnessReport,
@@ -23,7 +22,7 @@ import { callerOf, userOf } from "../../interceptors/caller-identity.ts";
 import { headerOf, respond, scheduled, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { observerReportOf } from "../../observer/health-reports.ts";
-import { limitsReportOf } from "./limits-report.ts";
+import { limitsReportOf, ownLimitsOf } from "./limits-report.ts";
 
 /** The report fields that only the server process knows, such as its certificates and memory use. */
 export type ProcessReport = Partial<SelfReport>;
@@ -137,8 +136,10 @@ export function reportMethod(
       const report = selfReportOf(member, ofProcess());
       if (clearance !== "none") return respondWithReport(report);
 
-      const own = notableHoldings(member.userLimits.holdings(userOf(call) ?? ""));
-      return respondWithReport({ ...report, limits: { ...report.limits!, own } });
+      return respondWithReport({
+        ...report,
+        limits: { ...report.limits!, ...ownLimitsOf(member, userOf(call) ?? "") },
+      });
     }
     collectClusterReport((report) => {
       respondWithReport(report);
