@@ -58,7 +58,7 @@ describe("a user whose role has only pay/", async () => {
       const args = `import pay/git/ - --prune --yes --endpoints=${server.endpoint} --user=pay:secret`.split(" ");
       const { code, stdout, stderr } = await runQuorate(args, { input });
       assert.equal(code, 0, stderr);
-      assert.match(stdout + stderr, /Left alone as the state of a queue, counter or periodic job: 1 key\./);
+      assert.match(stdout + stderr, /Left alone as the state of recipes, under __NAME\/: 1 key\./);
       await run();
     }
     assert.equal(runCount, 1);

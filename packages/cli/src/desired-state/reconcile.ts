@@ -148,8 +148,7 @@ function showPlan(task: Reconciliation, plan: Plan, isAtomic: boolean): void {
 
   const lines = [...notes, ...task.doubts.map((doubt) => `Doubtful: ${doubt}.`)];
   if (counts.extra > 0) lines.push(`Not in the input, and kept without --prune: ${counted(counts.extra)}.`);
-  if (counts.spared > 0)
-    lines.push(`Left alone as the state of a queue, counter or periodic job: ${counted(counts.spared)}.`);
+  if (counts.spared > 0) lines.push(`Left alone as the state of recipes, under __NAME/: ${counted(counts.spared)}.`);
   if (prunes && isOpenEnded(prefix)) lines.push(`The prefix also matches longer names than ${displayText(prefix)}.`);
 
   const where = `${placeText(prefix)} at ${printable(values.text("endpoints"))}`;

@@ -25,7 +25,7 @@ export interface LimitedRole {
   readonly allowance: Allowance;
   /** The positions of its segments. */
   readonly segments: number[];
-  /** The fewest bytes that it was seen to use; Infinity before that. */
+  /** The fewest bytes that it was seen to use since it last changed; Infinity until its keys are counted. */
   leastBytes: number;
 }
 
@@ -45,7 +45,7 @@ export class RoleStorage {
 
   constructor(state: StorageState, timers: Timers) {
     this.#state = state;
-    this.#counting = new SlicedTask(timers, () => state.store.rangeSizes.step(KEYS_PER_TURN));
+    this.#counting = new SlicedTask(timers, () => this.#countSome());
   }
 
   /** The roles with a storage limit, as of the last {@link follow}. */
@@ -85,9 +85,10 @@ export class RoleStorage {
    * key, and a team that is full of jobs must be able to work them off. So must one that was over its limit from the start.
    */
   movingBytesMax(role: LimitedRole): number {
-    const usedBytes = this.usedBytes(role);
-    if (!this.#counting.isDue) role.leastBytes = Math.min(role.leastBytes, usedBytes);
-    return MOVING_SHARE * Math.max(role.allowance.max, Math.min(role.leastBytes, usedBytes));
+    if (this.#counting.isDue) return MOVING_SHARE * role.allowance.max;
+
+    role.leastBytes = Math.min(role.leastBytes, this.usedBytes(role));
+    return MOVING_SHARE * Math.max(role.allowance.max, role.leastBytes);
   }
 
   stop(): void {
@@ -96,9 +97,15 @@ export class RoleStorage {
 
   #track(roles: readonly Role[], sizes: RangeSizes): void {
     const limited = roles.map((role): LimitedRole => {
-      const allowance = this.#roles.get(role.name)?.allowance ?? new Allowance("storage", "role", role.name);
+      const old = this.#roles.get(role.name);
+      const allowance = old?.allowance ?? new Allowance("storage", "role", role.name);
       allowance.setMax(role.settings.limits.storage);
-      return { role, allowance, segments: [], leastBytes: Number.POSITIVE_INFINITY };
+      return {
+        role,
+        allowance,
+        segments: [],
+        leastBytes: old?.role === role ? old.leastBytes : Number.POSITIVE_INFINITY,
+      };
     });
     const segments = cutIntoSegments(limited);
     for (const [position, segment] of segments.entries()) {
@@ -108,7 +115,16 @@ export class RoleStorage {
     this.#rolesBySegment = segments.map((segment) => segment.roles);
 
     sizes.track(segments);
-    if (sizes.step(KEYS_PER_TURN)) this.#counting.begin();
+    if (this.#countSome()) this.#counting.begin();
+  }
+
+  /** Returns true if keys remain to be counted. */
+  #countSome(): boolean {
+    if (this.#sizes !== this.#state.store.rangeSizes) return false;
+    if (this.#sizes.step(KEYS_PER_TURN)) return true;
+
+    for (const role of this.#roles.values()) role.leastBytes = Math.min(role.leastBytes, this.usedBytes(role));
+    return false;
   }
 }
 

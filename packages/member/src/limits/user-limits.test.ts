@@ -147,8 +147,9 @@ test("a txn that also deletes may exceed the storage limit by a tenth, so that a
 });
 
 test("a role that is far over its limit can move keys too, and grows by no more than a tenth that way", async () => {
-  const { ads, root, count, outcomes } = await shared("storage=1000");
-  count(times(20, (i) => root.put(`ads/${i}`, 1000)));
+  const { users, ads, count, outcomes } = await shared();
+  count(times(20, (i) => ads.put(`ads/${i}`, 1000)));
+  users.addRole("late", [writing("ads"), setting("limit:storage=1000")]);
   const add = (key: string): FakeCall => {
     const requestPut = { key: bytes(key), value: Buffer.alloc(1000) };
     return ads.txn({ success: [{ requestDeleteRange: { key: bytes("ads/none") } }, { requestPut }] });
@@ -158,6 +159,9 @@ test("a role that is far over its limit can move keys too, and grows by no more 
     times(4, (i) => outcomes(add(`ads/${"abcd"[i]}`))[0]),
     ["ok", "ok", "storage", "storage"],
   );
+
+  users.addRole("another", [writing("pay"), setting("limit:storage=1000")]);
+  assert.deepEqual(outcomes(add("ads/e")), ["storage"]);
 });
 
 test("a storage limit holds for whoever writes under the role's prefixes, and nobody else can use it up", async () => {

@@ -71,7 +71,7 @@ quorate export staging/ | quorate import production/ --yes`,
         desired: () => file.keys(),
         prunes,
         // An old or missing record would make a periodic job run again, and a queue lose the jobs that are being worked on.
-        spares: (key: Uint8Array) => isStateKey(latin1Text(key)),
+        spares: (key: Uint8Array) => isStateKey(latin1Text(key.subarray(prefix.length))),
         notes: file.notes,
         doubts: [],
         resumeHint: "A rerun finishes it.",
