@@ -47,6 +47,7 @@ const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {
     "tls",
     "peer-port",
     "limits",
+    "teams",
     "cross-origin",
     "secrets-in-variables",
     "insecure-settings",

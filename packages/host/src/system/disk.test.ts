@@ -70,16 +70,20 @@ test("files and directories are accessible only to the owner", () => {
 
 test("without a free file descriptor, opening a file frees one first, and fails if none can be freed", () => {
   const script = `
-    const { closeSync, constants, openSync } = await import("node:fs");
-    const { NodeDisk, openingWith } = await import(${JSON.stringify(join(import.meta.dirname, "disk.ts"))});
+    const { closeSync, openSync } = require("node:fs");
+    const { NodeDisk, openingWith } = require(${JSON.stringify(join(import.meta.dirname, "disk.ts"))});
     const held = [];
-    try {
-      for (;;) held.push(openSync("/dev/null", "r"));
-    } catch {}
+    const fill = () => {
+      try {
+        for (;;) held.push(openSync("/dev/null", "r"));
+      } catch {}
+    };
     let spare = 2;
     const makeRoom = () => spare-- > 0 && (closeSync(held.pop()), true);
     const disk = new NodeDisk({ openFile: openingWith(makeRoom) });
     for (let i = 0; i < 3; i++) {
+      // Another thread may have held a descriptor during the last round.
+      fill();
       try {
         disk.open("/dev/null", "read");
         console.log("opened");
@@ -87,10 +91,8 @@ test("without a free file descriptor, opening a file frees one first, and fails 
         console.log(code);
       }
     }`;
-  const { stdout } = spawnSync(
-    "sh",
-    ["-c", 'ulimit -n 64; exec "$@"', "sh", process.execPath, "--input-type=module", "-e", script],
-    { encoding: "utf8" },
-  );
+  const { stdout } = spawnSync("sh", ["-c", 'ulimit -n 64; exec "$@"', "sh", process.execPath, "-e", script], {
+    encoding: "utf8",
+  });
   assert.equal(stdout, "opened\nopened\nEMFILE\n");
 });
