@@ -25,10 +25,10 @@ const QUOTA_BYTES = 100_000_000;
 const ADS_LIMITS: Limits = { storage: 25_000_000, requests: 2000, watches: 10_000, leases: 5000 };
 const UNREACHED_LIMITS: Limits = { storage: 1e12, requests: 1e9, watches: 1e9, leases: 1e9 };
 const PUTS_PER_SECOND = 500;
-const WARMUP_MS = 5000;
+const WARMUP_MS = 3000;
 /** The first seconds of `ads`, in which it uses the burst that its limit allows, count only for the longest put. */
 const ONSET_MS = 2000;
-const MEASURE_MS = 10_000;
+const MEASURE_MS = 6000;
 
 interface Excess {
   readonly what: string;
@@ -119,7 +119,7 @@ async function measureCost(server: MeasuredServer, what: "put" | "range", limits
 
   const next = what === "put" ? randomPut : randomRanges();
   const token = await logIn(port, "pay");
-  const load = { port, connections: 10, inFlight: 100, warmupMs: 1500, measureMs: 4000, token, server, next };
+  const load = { port, connections: 10, inFlight: 100, warmupMs: 1000, measureMs: 3000, token, server, next };
   return { ...rateOf(await closedLoop(load)), unit: "/s" };
 }
 

@@ -41,7 +41,7 @@ const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number
   },
   "Gray failures": { "gray-failures": 5500 },
   Overload: { overload: 900 },
-  "Several teams": { "limits:teams": 1900, "limits:cost": 520 },
+  "Several teams": { "limits:teams": 1500, "limits:cost": 350 },
   Observers: {
     "observers:fan-out": 210,
     "observers:leader": 230,
