@@ -93,7 +93,7 @@ describe("a cluster that issues join tokens", { skip }, () => {
     await quorate(1, "ctl", "user", "add", "root:secret");
     await quorate(1, "ctl", "user", "grant-role", "root", "root");
     await quorate(1, "ctl", "auth", "enable");
-    await assert.rejects(invitation(1), /the cluster has users, so it requires --user/);
+    await assert.rejects(invitation(1), /the cluster has users, so it requires --client-file or --user/);
     assert.match(await quorate(1, "cluster", "invite", "--user", "root:secret"), / serve --join q1-/);
   });
 });
