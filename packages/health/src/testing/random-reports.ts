@@ -101,6 +101,7 @@ const REPORTED_PROBLEMS: readonly ((random: FuzzRandom) => Partial<SelfReport>)[
   (random) => ({
     limits: {
       areSet: true,
+      suspended: { forRoot: ["ads"] },
       isAuthEnabled: !random.oneIn(4),
       forRoot: [holding("leases", "ads", random.pick([5000, 9000]), 10_000, { refusedAgoMs: random.pick([-1, 0]) })],
     },
