@@ -77,7 +77,8 @@ async function measureNeighbor({ members }: MeasuredCluster, { greed, memberCoun
     await callOnce(port, authCall("UserRevokeRole", AuthUserRevokeRoleRequest.encode({ name: "ads", role: "ads" })));
   }
   await callOnce(port, authCall("AuthEnable"));
-  const [payToken, adsToken] = [await logIn(port, "pay"), await logIn(port, "ads")];
+  const payToken = await logIn(port, "pay");
+  const adsToken = await logIn(port, "ads");
 
   const load = new OpenLoop(ports, PUTS_PER_SECOND, { token: payToken });
   try {

@@ -1,4 +1,4 @@
-/** Who holds what, and how near each is to its limits: the members' rows, combined for the cluster and put into words. */
+/** Combines the members' holdings for the cluster, and formats how near each user or role is to its limits. */
 import { sizeText } from "@quorate/platform/formats";
 import { NEARLY_FULL } from "./space-usage.ts";
 

@@ -55,7 +55,7 @@ export class Lease implements DeadlineEntry {
    */
   ownCheckpoint = 0;
   waiters: RevokeWaiter[] | null = null;
-  /** Who was granted the lease. Null if unknown: the table stores a user, but no address. */
+  /** The client that was granted the lease. Null after a restart if it had no user, because the table stores no address. */
   holder: Holder | null = null;
 
   constructor(id: bigint, ttlSeconds: number, remainingTtlSeconds: number) {

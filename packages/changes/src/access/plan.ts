@@ -96,7 +96,7 @@ function overlay(wanted: Access, current: Access, prunes: boolean): Access {
   return { roles: wanted.roles, users };
 }
 
-/** While authentication is on, the user root has the role root. Whoever keeps that true never removes the last root. */
+/** While authentication is on, the user root has the role root. A plan that keeps that true never removes the last root. */
 function checkResult(result: Access, stored: StoredAccess, callers: readonly string[]): void {
   const isRootAfter = (user: string): boolean => result.users.get(user)?.includes(ROOT) === true;
   const isDemoted = (user: string): boolean => stored.users.get(user)?.includes(ROOT) === true && !isRootAfter(user);

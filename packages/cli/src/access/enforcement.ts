@@ -17,7 +17,7 @@ export interface Enforcement {
   readonly quotaBytes: number;
 }
 
-/** What is to be enforced, as the messages call it. */
+/** The words for limits or suspensions in the messages of {@link requireEnforcement}. */
 export interface Measure {
   readonly noun: "limits" | "suspensions";
   /** What the user can do instead. */

@@ -1,4 +1,4 @@
-/** Tells whoever issues client files which of them name no user, and so will be refused. */
+/** Warns of new client files whose user does not exist, because members will deny their requests. */
 import { methods } from "@quorate/client/cluster";
 import { endpointAt, type Route } from "../connection/member-on-this-host.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";

@@ -22,7 +22,7 @@ type Target = Pick<Member, "ID" | "name" | "clientURLs">;
 /** The responses of all members and observers. Their names are escaped for printing. */
 export interface TrafficReports {
   readonly received: readonly { readonly name: string; readonly top: TopResponse }[];
-  /** Who holds what at each server that counts it. A user who may not observe gets only its own rows. */
+  /** The holdings of each server that reports them. A user who may not observe gets only its own rows. */
   readonly holdings: readonly { readonly name: string; readonly holdings: readonly Holding[] }[];
   /** True if the user may not observe, and so has received no statistics. */
   readonly isDenied: boolean;

@@ -22,7 +22,7 @@ interface Access {
 }
 
 const DENIED = ERRORS.PermissionDenied.message;
-/** Of a transaction's keys, this many are named from each end. If any lies outside a role's prefix, one of those does. */
+/** A denial names this many of a transaction's lowest and highest keys. If a key lies outside a role's prefix, one of them does. */
 const SHOWN_PER_END = 2;
 const KEY_BYTES_SHOWN = 200;
 

@@ -1,5 +1,6 @@
 /** Lists who holds what at this member, for `top`, `space`, the status, the console and the metrics. */
 import type { Holding } from "@quorate/api/messages";
+import { shareOfLimit } from "@quorate/health";
 import { type Holders, parseHolderName } from "@quorate/platform";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { RoleStorage } from "./role-storage.ts";
@@ -73,8 +74,7 @@ function unknownLeases(count: number, holders: Holders): Holding[] {
 
 /** Returns the holders of one kind of thing that are nearest to their limits, and then the largest without a limit. */
 function mostTelling(rows: readonly Holding[]): Holding[] {
-  const shareOf = ({ used, max }: Holding): number => (max === 0 ? 1 : used / max);
-  const limited = rows.filter(({ max }) => max >= 0).sort((a, b) => shareOf(b) - shareOf(a));
+  const limited = rows.filter(({ max }) => max >= 0).sort((a, b) => shareOfLimit(b) - shareOfLimit(a));
   const unlimited = rows.filter(({ max }) => max < 0).sort((a, b) => b.used - a.used);
   return [...limited.slice(0, LIMITED_ROWS_MAX), ...unlimited.slice(0, UNLIMITED_ROWS_MAX)];
 }

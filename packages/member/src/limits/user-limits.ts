@@ -16,7 +16,7 @@
  * - administrators, and the member's own calls and proposals, are never refused;
  * - only a write that its user may make is held against a role's storage, so no team can use up another's limit.
  *
- * Without authentication all this costs one comparison, and for a user without limits one lookup more.
+ * Without authentication each check is one comparison. With it, each looks up the user's account.
  */
 import { ERRORS, type PutView } from "@quorate/api";
 import type { Holding } from "@quorate/api/messages";
@@ -66,16 +66,18 @@ export class UserLimits {
    */
   admitsRequest(call: ServerCall, needsUser: boolean): boolean {
     const account = this.#accountOf(call);
-    if (account === null || account.bucket === null) return true;
+    if (account === null) return true;
+    if (needsUser && account.terms.standing === "barred") {
+      this.#refuse(call, account, ERRORS.PermissionDenied);
+      return false;
+    }
+    if (account.bucket === null) return true;
 
     const nowMs = this.#clock.monotonicMs();
-    if (needsUser && account.terms.standing === "barred") this.#refuse(call, account, ERRORS.PermissionDenied);
-    else if (!account.bucket.take(nowMs)) this.#refuse(call, account, account.requests.refuse(nowMs));
-    else {
-      account.admitted.add(nowMs);
-      return true;
-    }
-    return false;
+    const isAdmitted = account.bucket.take(nowMs);
+    if (isAdmitted) account.admitted.add(nowMs);
+    else this.#refuse(call, account, account.requests.refuse(nowMs));
+    return isAdmitted;
   }
 
   /** Returns what a put claims, which the caller must charge to its proposal; or fails the call and returns null. Hot path. */

@@ -12,7 +12,7 @@ const SECRET = "the-secret-value";
 const key = Buffer.from("pay/key");
 const leader = { name: Buffer.from("pay"), key, rev: 2, lease: 1n };
 
-/** Who is served: everybody with a login, only those who may observe, or neither. Unlisted methods serve neither. */
+/** The methods that serve every user, and those that serve a user who may observe. Unlisted methods serve neither. */
 const SERVED: Readonly<Record<string, "user" | "observe">> = {
   "Auth/Authenticate": "user",
   "Auth/AuthStatus": "user",
