@@ -144,7 +144,7 @@ function showPlan(task: Reconciliation, plan: Plan, isAtomic: boolean): void {
   const hasValues = !values.isTrue("keys-only") && mayShowValues(session);
   if (hasValues) session.io.keepOutPrivate?.();
   showDiff(plan, { isComplete: values.isTrue("list"), hasValues }, output);
-  if (output.isJson) output.json([{ plan: counts, atomic: isAtomic }]);
+  if (output.isJson) output.json([{ plan: { ...counts, spared: counts.spared || undefined }, atomic: isAtomic }]);
 
   const lines = [...notes, ...task.doubts.map((doubt) => `Doubtful: ${doubt}.`)];
   if (counts.extra > 0) lines.push(`Not in the input, and kept without --prune: ${counted(counts.extra)}.`);
