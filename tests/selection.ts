@@ -66,9 +66,7 @@ const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {
   ].map((name) => `client/${name}`),
   "the process": ["launcher", "systemd-notify", "systemd-journal", "embedded-lifecycle", "test-cluster", "version"],
   "the fuzzer": ["fuzz/run"],
-  "what the commands print": ["help", "usage", "keys", "plans", "cluster", "streams"].map(
-    (name) => `transcripts/${name}`,
-  ),
+  "what the commands print": ["keys", "plans", "cluster"].map((name) => `transcripts/${name}`),
 };
 
 /** The slowest unit tests, which .ci/run runs instead of `npm test`. The names are paths from packages/. */
